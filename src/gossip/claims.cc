@@ -10,6 +10,8 @@ namespace fastreg::gossip {
 
 namespace {
 
+constexpr std::size_t kAnswersMax = 128;  // claims in one message: half a frame
+
 bool gone(MemberState state) { return state == MemberState::dead || state == MemberState::left; }
 
 bool same_content(const Member& a, const Member& b) {
@@ -38,12 +40,10 @@ void Gossip::Core::apply(Instant now, NodeId peer, const wire::Claim& claim, Sou
         (claim.subject.state == MemberState::suspect || claim.subject.state == MemberState::dead)) {
         return;  // nobody says that of itself
     }
-    if (source == Source::sync && claim.subject.state == MemberState::dead &&
-        !mutant(Mutant::dead_imported_as_dead)) {
-        // Old news of a death must not spread by itself: the subject gets its say.
+    if (is_early_verdict(now, claim, source) && !mutant(Mutant::dead_imported_as_dead)) {
         wire::Claim doubt = claim;
         doubt.subject.state = MemberState::suspect;
-        doubt.from = peer;
+        if (source == Source::sync) doubt.from = peer;
         apply(now, peer, doubt, source, out);
         return;
     }
@@ -69,6 +69,31 @@ void Gossip::Core::apply(Instant now, NodeId peer, const wire::Claim& claim, Sou
         message.updates.push_back(claim_of(*known, table_.self().id));
         out.emplace_back(Send{peer, claim.subject.gossip, std::move(message)});
     }
+}
+
+/// Who was cut off has taken others for dead, and nobody has heard of its suspicions: neither its table nor its news
+/// may kill them.
+bool Gossip::Core::is_early_verdict(Instant now, const wire::Claim& claim, Source source) const {
+    if (claim.subject.state != MemberState::dead) return false;
+    if (source == Source::sync) return true;
+    const Member* known = table_.find(claim.subject.id);
+    if (known == nullptr || !known->reachable() || claim.subject.boot_epoch != known->boot_epoch) return false;
+    return claim.subject.incarnation != known->incarnation || !suspicions_.is_ripe(now, known->id);
+}
+
+void Gossip::Core::answer_old_accusations(NodeId peer, const std::vector<wire::Claim>& claims, Outbox& out) {
+    const Member* sender = table_.find(peer);
+    if (sender == nullptr) return;
+    wire::GossipMessage answer{wire::Updates{}, {}};
+    for (const wire::Claim& claim : claims) {
+        const bool accuses = claim.subject.state == MemberState::suspect || claim.subject.state == MemberState::dead;
+        if (!accuses || answer.updates.size() >= kAnswersMax) continue;
+        const Member* known = table_.find(claim.subject.id);
+        if (known == nullptr || known->state == MemberState::suspect) continue;
+        if (rank_of(*known) <= rank_of(claim.subject) || broadcasts_.has(known->id)) continue;  // or still goes round
+        answer.updates.push_back(claim_of(*known, table_.self().id));
+    }
+    if (!answer.updates.empty()) out.emplace_back(Send{peer, sender->gossip, std::move(answer)});
 }
 
 bool Gossip::Core::plausible(const wire::Claim& claim, const Member& known, Source source) const {

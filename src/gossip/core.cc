@@ -163,7 +163,8 @@ Instant Gossip::Core::next_deadline() const {
     if (!started_) return Instant::never();
     const Instant expiry = expiry_.empty() ? Instant::never() : expiry_.front().first;
     return std::min({probe_at_, gossip_at_, links_at_, sync_at_, dead_at_, expiry, later_.ask_at,
-                     prober_.next_deadline(), suspicions_.next_deadline(), joiner_.next_deadline()});
+                     prober_.next_deadline(), suspicions_.next_deadline(), suspicions_.next_retelling(),
+                     joiner_.next_deadline()});
 }
 
 void Gossip::Core::on_deadline(Instant now, Outbox& out) {
@@ -178,6 +179,8 @@ void Gossip::Core::on_deadline(Instant now, Outbox& out) {
     }
     probes_overdue(now, out);
     for (const NodeId& id : suspicions_.expired(now)) accuse(now, id, MemberState::dead, out);
+    // The first telling may have gone into links that were cut, or the refutation may have passed this node by.
+    for (const auto& [id, accuser] : suspicions_.to_retell(now)) spread(short_claim(*table_.find(id), accuser), now);
     if (probe_at_ <= now) probe_turn(now, out);
     if (gossip_at_ <= now) gossip_turn(now, out);
     if (sync_at_ <= now) sync_turn(now, out);
@@ -232,6 +235,7 @@ void Gossip::Core::on_message(Instant now, NodeId from, const wire::GossipMessag
         apply(now, from, *self, Source::first_hand, out);
     }
     apply_all(now, from, message.updates, Source::relayed, out);
+    answer_old_accusations(from, message.updates, out);
     std::visit(Receive{*this, now, from, out}, message.body);
 }
 

@@ -90,6 +90,10 @@ class Gossip::Core {
     void apply(Instant now, NodeId peer, const wire::Claim& claim, Source source, Outbox& out);
     void apply_all(Instant now, NodeId peer, const std::vector<wire::Claim>& claims, Source source,
                    Outbox& out);
+    /// The subject has had no say yet, as far as this node knows.
+    [[nodiscard]] bool is_early_verdict(Instant now, const wire::Claim& claim, Source source) const;
+    /// Tells a peer how they ended: with a refutation, or a death, that has passed it by.
+    void answer_old_accusations(NodeId peer, const std::vector<wire::Claim>& claims, Outbox& out);
     void learn(Instant now, const wire::Claim& claim, Source source, Outbox& out);
     void believe(Instant now, const wire::Claim& claim, Source source, Outbox& out);
     void same_again(Instant now, NodeId peer, const wire::Claim& claim, Source source, Outbox& out);

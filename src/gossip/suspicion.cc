@@ -22,8 +22,10 @@ void Suspicions::start(Instant now, NodeId subject, NodeId accuser, std::size_t 
     // With too few members to confirm, waiting for confirmations would only be slow.
     clock.wanted = live >= options_.suspicion_confirmations + 2 ? options_.suspicion_confirmations : 0;
     clock.end = now + (clock.wanted == 0 ? clock.min : clock.max);
+    clock.retell = now + clock.min / 2;
     clock.accusers.push_back(accuser);
     order_.emplace(clock.end, subject);
+    retellings_.emplace(clock.retell, subject);
     clocks_.emplace(subject, std::move(clock));
 }
 
@@ -52,6 +54,7 @@ void Suspicions::cancel(NodeId subject) {
     const auto found = clocks_.find(subject);
     if (found == clocks_.end()) return;
     order_.erase({found->second.end, subject});
+    retellings_.erase({found->second.retell, subject});
     clocks_.erase(found);
 }
 
@@ -66,6 +69,27 @@ std::vector<NodeId> Suspicions::expired(Instant now) {
 
 Instant Suspicions::next_deadline() const {
     return order_.empty() ? Instant::never() : order_.begin()->first;
+}
+
+bool Suspicions::is_ripe(Instant now, NodeId subject) const {
+    const auto found = clocks_.find(subject);
+    return found != clocks_.end() && now >= found->second.begin + found->second.min / 2;
+}
+
+std::vector<Suspicions::Standing> Suspicions::to_retell(Instant now) {
+    std::vector<Standing> due;
+    while (next_retelling() <= now) {
+        const NodeId subject = retellings_.extract(retellings_.begin()).value().second;
+        Clock& clock = clocks_.at(subject);
+        clock.retell = now + clock.min;
+        retellings_.emplace(clock.retell, subject);
+        due.push_back({subject, clock.accusers.front()});
+    }
+    return due;
+}
+
+Instant Suspicions::next_retelling() const {
+    return retellings_.empty() ? Instant::never() : retellings_.begin()->first;
 }
 
 void Suspicions::postpone(Duration slept) {

@@ -25,6 +25,17 @@ class Suspicions {
     /// Takes out whose time is over, in order.
     [[nodiscard]] std::vector<NodeId> expired(Instant now);
     [[nodiscard]] Instant next_deadline() const;
+
+    /// It has stood for half of the shortest time: a subject that lives has heard of it, and would have answered.
+    [[nodiscard]] bool is_ripe(Instant now, NodeId subject) const;
+    struct Standing {
+        NodeId subject;
+        NodeId accuser;  // the first
+    };
+    /// Those that are to be told anew: when they become ripe, and then once in each shortest time.
+    [[nodiscard]] std::vector<Standing> to_retell(Instant now);
+    [[nodiscard]] Instant next_retelling() const;
+
     /// This node slept: nobody is to blame for that time.
     void postpone(Duration slept);
     [[nodiscard]] bool has(NodeId subject) const { return clocks_.contains(subject); }
@@ -37,6 +48,7 @@ class Suspicions {
     struct Clock {
         Instant begin;
         Instant end;
+        Instant retell;
         Duration min{};
         Duration max{};
         unsigned wanted = 0;  // confirmations that bring the end down to min
@@ -44,7 +56,8 @@ class Suspicions {
     };
     Options options_;
     std::map<NodeId, Clock> clocks_;
-    std::set<std::pair<Instant, NodeId>> order_;
+    std::set<std::pair<Instant, NodeId>> order_;       // by their end
+    std::set<std::pair<Instant, NodeId>> retellings_;
 };
 
 }  // namespace fastreg::gossip

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "gossip/suspicion.h"
 #include "tests/gossip/mesh_harness.h"
 
 namespace fastreg::gossip::test {
@@ -56,6 +57,12 @@ struct Bench {
     }
     void told(std::size_t n, wire::Claim c) { from(n, wire::Updates{}, {std::move(c)}); }
     void meet(std::size_t n) { from(n, wire::Join{record(n), 0}); }
+    /// Node n tells of a death as it is believed: behind a suspicion that has stood for a while.
+    void told_dead(std::size_t n, std::size_t subject) {
+        told(n, claim(subject, n, MemberState::suspect));
+        now = now + Suspicions::range({}, core.members().size() + 1).first / 2;
+        told(n, claim(subject, n, MemberState::dead));
+    }
     /// Lets time pass, deadline by deadline.
     void pass(Duration span) {
         const Instant end = now + span;

@@ -98,7 +98,7 @@ TEST_CASE("hearsay cannot push an incarnation or an epoch out of reach") {
     bench.told(1, claim(0, 1, MemberState::dead, 1, 1'000'000'000));
     CHECK(bench.core.self().incarnation == 0);
     bench.told(1, claim(2, 1, MemberState::dead, 1, 1'000));
-    CHECK(bench.state(2) == MemberState::dead);
+    CHECK(bench.core.find(id_of(2))->incarnation == 1'000);
 }
 
 TEST_CASE("a death learned by comparing tables is only a suspicion") {
@@ -110,8 +110,59 @@ TEST_CASE("a death learned by comparing tables is only a suspicion") {
     CHECK(bench.state(2) == MemberState::suspect);
     bench.told(2, record(2, 1, 1));
     CHECK(bench.state(2) == MemberState::alive);
-    bench.told(1, claim(2, 1, MemberState::dead, 1, 1));  // fresh news are believed
-    CHECK(bench.state(2) == MemberState::dead);
+}
+
+TEST_CASE("news of a death are believed only when the suspicion has stood here for a while") {
+    // A node whose cable was out tells of deaths that nobody has had a chance to refute.
+    Bench bench;
+    for (std::size_t n = 1; n <= 6; ++n) bench.meet(n);
+    bench.told(1, claim(2, 1, MemberState::dead));
+    CHECK(bench.state(2) == MemberState::suspect);
+    bench.pass(1'900ms);
+    bench.told(3, claim(2, 1, MemberState::dead));
+    CHECK(bench.state(2) == MemberState::suspect);
+    CHECK(bench.said(2, MemberState::suspect));
+    CHECK_FALSE(bench.said(2, MemberState::dead));
+    bench.pass(100ms);
+    SUBCASE("of the incarnation that was suspected") {
+        bench.told(3, claim(2, 1, MemberState::dead));
+        CHECK(bench.state(2) == MemberState::dead);
+    }
+    SUBCASE("not of a later one") {
+        bench.told(3, claim(2, 1, MemberState::dead, 1, 1));
+        CHECK(bench.state(2) == MemberState::suspect);
+    }
+}
+
+TEST_CASE("who accuses a member that has long refuted it is told so") {
+    // Of millions of refutations one passes a node by, whose clock would run on to a false death.
+    Bench bench;
+    bench.meet(1);
+    bench.meet(2);
+    bench.told(2, record(2, 1, 1));
+    const auto answers = [&] {
+        bench.clear();
+        bench.told(1, claim(2, 1, MemberState::suspect));
+        return bench.said(2, MemberState::alive);
+    };
+    CHECK_FALSE(answers());  // gossip is still telling it
+    while (!bench.core.quiet()) bench.pass(100ms);
+    CHECK(answers());
+    CHECK(bench.all<Send>().at(0).to == id_of(1));
+}
+
+TEST_CASE("who still suspects a member that is long dead is told so") {
+    // It had missed the suspicion, and so it took the news of the death for one; nobody would confirm that any more.
+    Bench bench;
+    bench.meet(1);
+    bench.meet(2);
+    bench.told_dead(1, 2);
+    while (!bench.core.quiet()) bench.pass(100ms);
+    bench.clear();
+    bench.told(1, claim(2, 1, MemberState::dead));
+    CHECK_FALSE(bench.said(2, MemberState::dead));
+    bench.told(1, claim(2, 1, MemberState::suspect));
+    CHECK(bench.said(2, MemberState::dead));
 }
 
 TEST_CASE("nobody is added on news of a death") {
@@ -168,6 +219,7 @@ TEST_CASE("whoever answers at a dead member's address has replaced it") {
         bench.meet(1);
         bench.meet(2);
         bench.told(1, was == MemberState::stopping ? record(2, 1, 1, was) : claim(2, 1, was));
+        if (was == MemberState::dead) bench.told_dead(1, 2);
         REQUIRE(bench.state(2) == was);
         wire::Claim fresh = record(30);
         fresh.subject.gossip = address_of(2);
@@ -218,7 +270,7 @@ TEST_CASE("a member that answers when it was forgotten already does no harm") {
     bench.from(30, wire::Join{fresh, 0});
     const auto pings = bench.sent<wire::Ping>();
     REQUIRE(pings.size() == 1);
-    bench.told(1, claim(2, 1, MemberState::dead));
+    bench.told_dead(1, 2);
     for (std::size_t n = 40; n < 70; ++n) bench.told(1, record(n));
     REQUIRE_FALSE(bench.state(2));
     bench.from(2, wire::Ack{pings[0].second.sequence});
@@ -355,7 +407,7 @@ TEST_CASE("the table has room for its limit and no more; the dead make room firs
     CHECK(bench.core.members().size() == 19);
     CHECK(bench.all<Warn>().size() == 1);
     CHECK_FALSE(bench.state(50));
-    bench.told(1, claim(5, 1, MemberState::dead));
+    bench.told_dead(1, 5);
     bench.told(1, record(50));
     CHECK(bench.state(50) == MemberState::alive);
     CHECK_FALSE(bench.state(5));
@@ -372,7 +424,7 @@ TEST_CASE("the dead are kept a day and then forgotten") {
     Bench bench;
     bench.meet(1);
     bench.meet(2);
-    bench.told(1, claim(2, 1, MemberState::dead));
+    bench.told_dead(1, 2);
     bench.told(1, claim(1, 2, MemberState::left));
     bench.pass(23h);
     CHECK(bench.state(2) == MemberState::dead);
@@ -389,13 +441,14 @@ TEST_CASE("a member that comes and goes without end leaves nothing behind, and i
     Bench bench(options);
     bench.meet(1);
     bench.meet(2);
-    for (std::uint64_t life = 0; life < 6'000; life += 2) {
-        bench.told(1, claim(2, 1, MemberState::dead, 1, life));
-        bench.told(2, record(2, 1, life + 1));
+    for (BootEpoch life = 2; life < 6'000; life += 2) {
+        bench.told(1, claim(2, 1, MemberState::dead, life));
+        REQUIRE(bench.state(2) == MemberState::dead);
+        bench.told(2, record(2, life + 1));
         if (life % 500 == 0) bench.now = bench.now + 1ms;
     }
     CHECK(bench.core.broken_invariant() == std::nullopt);
-    bench.told(1, claim(2, 1, MemberState::dead, 1, 5'999));
+    bench.told(1, claim(2, 1, MemberState::dead, 6'000));
     bench.pass(23h);
     CHECK(bench.state(2) == MemberState::dead);
     bench.pass(2h);

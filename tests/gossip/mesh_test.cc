@@ -83,6 +83,28 @@ TEST_CASE("a lossy network with nodes that pause kills nobody") {
     CHECK(mesh.run_until(30s, [&] { return mesh.all_alive(); }));
 }
 
+TEST_CASE("a node whose cable comes and goes gets nobody else taken for dead") {
+    // While it is cut off it suspects whom it probes, and tells that into links that lead nowhere.
+    Mesh mesh(6);
+    mesh.grow(60, 10s);
+    const auto flaps = [](std::size_t n) { return n % 20 == 7; };
+    for (int round = 0; round < 12; ++round) {
+        mesh.split([&](std::size_t n) { return flaps(n) ? static_cast<int>(n) : 0; });
+        mesh.run(15s);
+        mesh.heal();
+        mesh.run(15s);
+    }
+    std::size_t false_deaths = 0;
+    for (std::size_t n = 0; n < mesh.nodes.size(); ++n) {
+        if (flaps(n)) continue;
+        false_deaths += static_cast<std::size_t>(std::ranges::count_if(mesh.deaths, [&](const Mesh::Change& death) {
+            return death.member.id == id_of(n) && !flaps(death.observer);
+        }));
+    }
+    CHECK(false_deaths == 0);
+    CHECK(mesh.run_until(60s, [&] { return mesh.all_alive(); }));
+}
+
 TEST_CASE("a node that slept for a minute blames nobody, and is taken back at once") {
     // A suspended virtual machine finds all its clocks run out: the fault is its own.
     Mesh mesh(5);

@@ -245,7 +245,7 @@ TEST_CASE("a dead member that calls is told so, and believed when it refutes") {
     Bench bench;
     bench.meet(1);
     bench.meet(2);
-    bench.told(1, claim(2, 1, MemberState::dead));
+    bench.told_dead(1, 2);
     bench.pass(3s);
     bench.clear();
     bench.from(2, wire::Ping{9, id_of(0), record(2)});

@@ -61,6 +61,19 @@ TEST_CASE("news ride on an answer that goes out anyway") {
     CHECK(carried<wire::Ack>(bench, 5, 2) == 1);
 }
 
+TEST_CASE("a suspicion that still stands is told anew, in the name of its first accuser") {
+    // Who has heard the refutation answers with it; under its own name this node would be a confirmation.
+    Bench bench;
+    settle(bench);
+    bench.told(1, claim(5, 2, MemberState::suspect));
+    bench.pass(1'500ms);
+    bench.clear();
+    bench.pass(490ms);
+    CHECK(carried<wire::Updates>(bench, 5, 2) == 0);
+    bench.pass(250ms);
+    CHECK(carried<wire::Updates>(bench, 5, 2) > 0);
+}
+
 TEST_CASE("a second accuser is told on") {
     // Each member shortens a suspicion by what it hears: an accuser that one alone knows of brings no death nearer.
     Bench bench;
@@ -78,7 +91,7 @@ TEST_CASE("the loss of a whole zone is told in one message of a frame") {
     // In packets of 1,400 bytes the loss of 1,000 of 10,000 nodes takes minutes to spread, in frames seconds.
     Bench bench;
     for (std::size_t n = 1; n <= 1'000; ++n) bench.meet(n);
-    for (std::size_t n = 1; n <= 900; ++n) bench.told(1'000, claim(n, 1'000, MemberState::dead));
+    for (std::size_t n = 1; n <= 900; ++n) bench.told(1'000, claim(n, 1'000, MemberState::suspect));
     bench.clear();
     bench.pass(205ms);
     std::size_t most = 0;
