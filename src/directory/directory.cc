@@ -118,16 +118,16 @@ void Directory::cancel(LookupId id) {
     parts_->asker.cancel(id);
 }
 
-void Directory::ask_lease(Instant now, LookupId id, const Digest& subject, Outbox& out) {
-    parts_->leases.ask(now, id, subject, false, out);
+void Directory::ask_lease(Instant now, LookupId id, const Digest& subject, const Terms& terms, Outbox& out) {
+    parts_->leases.ask(now, id, {.subject = subject, .terms = terms}, out);
 }
 
 void Directory::ask_share(Instant now, LookupId id, const Digest& subject, Outbox& out) {
-    parts_->leases.ask(now, id, subject, true, out);
+    parts_->leases.ask(now, id, {.subject = subject, .shared = true}, out);
 }
 
-void Directory::give_back_lease(Instant now, const Digest& subject, Word word, Outbox& out) {
-    parts_->leases.give_back(now, subject, word, out);
+void Directory::give_back_lease(Instant now, const Digest& subject, const Terms& terms, Word word, Outbox& out) {
+    parts_->leases.give_back(now, subject, terms, word, out);
 }
 
 void Directory::on_deadline(Instant now, Outbox& out) {

@@ -43,14 +43,14 @@ class Directory {
     /// May this node fetch `subject` from outside the mesh? Ends in exactly one LeaseSaid, often before this returns;
     /// within owner_timeout * 3 at the latest. One of all that ask may; it asks again while it fetches, well within
     /// lease_lifetime, and gives the right back when the fetch has ended. `subject` is a blob, or a hash of what has no
-    /// digest yet.
-    void ask_lease(Instant now, LookupId id, const Digest& subject, Outbox& out);
+    /// digest yet; `terms` say which chunks of a blob, by whose right, and whether the fetch gets on.
+    void ask_lease(Instant now, LookupId id, const Digest& subject, const Terms& terms, Outbox& out);
     /// This node's part of what all who use `subject` share, such as the rate of a registry: for share_lifetime from
     /// now on, and to be asked for again well within it. Ends like ask_lease(), and is given back like a lease. 0: the
     /// others have yet to hear that they are one more. Without any owner it is as small as if every member had one.
     void ask_share(Instant now, LookupId id, const Digest& subject, Outbox& out);
-    /// `word`: what outside said, when others would ask the same; until it has lived nobody may fetch.
-    void give_back_lease(Instant now, const Digest& subject, Word word, Outbox& out);
+    /// `word`: what outside said, when others would ask the same; until it has lived nobody of that scope may fetch.
+    void give_back_lease(Instant now, const Digest& subject, const Terms& terms, Word word, Outbox& out);
 
     /// Early or twice is harmless.
     void on_deadline(Instant now, Outbox& out);

@@ -1,10 +1,11 @@
 // Who of the mesh fetches a thing from outside, so that one node does it for all: the right is a lease, given by the
-// highest owner in rank that answers. Two owners that give it in a split cost bytes, never truth. Both sides are here:
-// the owner's book, and the question of who wants to fetch. docs/PROTOCOL.md, "Leases".
+// highest owner in rank that answers. Two owners that give it in a split cost bytes, never truth. Here are the
+// questions and their answers; what an owner decides is in lease_book.h. docs/PROTOCOL.md, "Leases".
 #pragma once
 
 #include <map>
 
+#include "directory/lease_book.h"
 #include "directory/mesh.h"
 #include "directory/shares.h"
 
@@ -12,13 +13,13 @@ namespace fastreg::directory {
 
 class Leases {
   public:
-    explicit Leases(Mesh& mesh) : mesh_(mesh), shares_(mesh) {}
+    explicit Leases(Mesh& mesh) : mesh_(mesh), book_(mesh.options), shares_(mesh) {}
 
-    /// Ends in exactly one LeaseSaid. Where no owner answers the asker may: waiting would help nobody. `shared`: see
-    /// Directory::ask_share().
-    void ask(Instant now, LookupId id, const Digest& subject, bool shared, Outbox& out);
-    /// The fetch has ended. With a `word` nobody fetches it again before that has lived.
-    void give_back(Instant now, const Digest& subject, Word word, Outbox& out);
+    /// Ends in exactly one LeaseSaid. Where no owner answers the asker may: waiting would help nobody. The request of
+    /// `ask` is chosen here.
+    void ask(Instant now, LookupId id, wire::LeaseAsk ask, Outbox& out);
+    /// The fetch has ended. With a `word` nobody of that scope fetches it again before that has lived.
+    void give_back(Instant now, const Digest& subject, const Terms& terms, Word word, Outbox& out);
 
     void on_ask(Instant now, const NodeId& from, const wire::LeaseAsk& message, Outbox& out);
     void on_reply(const NodeId& from, const wire::LeaseReply& message, Outbox& out);
@@ -30,31 +31,25 @@ class Leases {
     [[nodiscard]] std::size_t given() const { return book_.size(); }
 
   private:
-    struct Lease {
-        NodeId holder;
-        Instant until;
-        wire::Told told = wire::Told::nothing;  // then it is nobody's
-        bool renewed = false;                   // the holder asks again and again
-    };
     struct Question {
         LookupId id = 0;
-        Digest subject;
-        bool shared = false;
+        wire::LeaseAsk ask;
         std::vector<NodeId> to_ask;  // highest in rank first
         NodeId asked;
         Instant next_at = Instant::never();
+        bool by_deputy = false;
     };
 
-    /// Who may fetch it from now on, or why nobody has to.
-    [[nodiscard]] Lease judge(Instant now, const NodeId& asker, const Digest& subject);
-    [[nodiscard]] bool has_room(Instant now);
-    /// Where this node is the owner, or none answers.
-    [[nodiscard]] LeaseSaid own_word(Instant now, const Question& question, bool owner);
+    /// As an owner.
+    [[nodiscard]] wire::LeaseReply answer(Instant now, const NodeId& asker, const wire::LeaseAsk& ask);
+    /// What a node goes by when no owner answers.
+    [[nodiscard]] wire::LeaseReply answer_alone(const wire::LeaseAsk& ask) const;
+    [[nodiscard]] LeaseSaid said(const Question& question, const wire::LeaseReply& reply) const;
     /// True when the question was answered, and is over.
-    bool ask_next(Instant now, RequestId request, Question& question, Outbox& out);
+    bool ask_next(Instant now, Question& question, Outbox& out);
 
     Mesh& mesh_;
-    std::map<Digest, Lease> book_;
+    LeaseBook book_;
     Shares shares_;
     std::map<RequestId, Question> open_;
 };

@@ -1,6 +1,7 @@
 directory_lib = static_library(
   'fr_directory',
-  'announcer.cc', 'asker.cc', 'directory.cc', 'keeper.cc', 'leases.cc', 'ledger.cc', 'mesh.cc', 'shares.cc',
+  'announcer.cc', 'asker.cc', 'directory.cc', 'keeper.cc', 'lease_book.cc', 'leases.cc', 'ledger.cc', 'mesh.cc',
+  'shares.cc',
   include_directories: inc,
   dependencies: wire_dep,
 )

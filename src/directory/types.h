@@ -16,6 +16,7 @@
 namespace fastreg::directory {
 
 using wire::HolderKind;
+using Terms = wire::LeaseTerms;
 
 /// Chosen by the caller of look_up(); comes back in Found or LookupFailed. Not reused while open.
 using LookupId = std::uint64_t;
@@ -41,7 +42,7 @@ struct Options {
     std::size_t holders_max = 512;        // of one digest; homes apart
     std::size_t entries_max = 2'000'000;  // (digest, holder) pairs an owner keeps in total
     std::size_t lookups_max = 65'536;     // open at a time
-    Duration lease_lifetime = 10s;        // of a right to fetch from outside that is not asked for again
+    Duration lease_lifetime = 10s;        // of a right to fetch from outside without progress
     Duration lease_after_link = 2s;       // to the one that has it broke: who lives asks again by then
     Duration renewed_after_link = 700ms;  // the same of one that was renewed, as fetchers do every 300 ms
     std::size_t leases_max = 65'536;      // kept by an owner
@@ -97,6 +98,9 @@ struct LeaseSaid {
     NodeId fetcher;
     Word word = {};
     std::uint64_t share = 0;
+    std::uint64_t fence = 0;  // of the fetcher's lease; who holds one with a lower fence has lost it
+    bool covered = false;     // of a range: the fetcher has it, or is about to
+    bool by_deputy = false;   // an owner of higher rank did not answer in time, and may say otherwise
 };
 
 using Action = std::variant<Send, Found, LookupFailed, LeaseSaid>;

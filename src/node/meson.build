@@ -20,7 +20,8 @@ node_core_dep = declare_dependency(
 # What the registry's questions lead to, without the sockets they come from: for the node and the simulator.
 node_service_lib = static_library(
   'fr_node_service',
-  'mirror/listings.cc', 'mirror/mirror.cc', 'mirror/private_marks.cc', 'mirror/shared_questions.cc',
+  'mirror/listings.cc', 'mirror/mirror.cc', 'mirror/private_marks.cc', 'mirror/ranges_first.cc',
+  'mirror/shared_questions.cc',
   'preheat/image_pull.cc', 'preheat/preheat.cc', 'preheat/pull_orders.cc',
   'service/blobs.cc', 'service/link_release.cc', 'service/lists.cc', 'service/manifest_push.cc', 'service/manifests.cc',
   'service/mirror.cc', 'service/reply.cc', 'service/service.cc', 'service/uploads.cc',

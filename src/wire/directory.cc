@@ -1,5 +1,6 @@
 #include "wire/directory.h"
 
+#include "base/grid.h"
 #include "wire/pack.h"
 #include "wire/shards.h"
 
@@ -21,6 +22,7 @@ enum DirectoryType : std::uint8_t {
     kLeaseReply = 0x2a,
 };
 
+constexpr std::uint64_t kLeaseChunksMax = ChunkGrid(kBlobSizeMax).count();
 constexpr auto kKindMax = static_cast<std::uint64_t>(HolderKind::home);
 
 std::uint64_t number(HolderKind kind) { return static_cast<std::uint64_t>(kind); }
@@ -119,6 +121,13 @@ struct DirectoryWriter {
         map.put(1, m.subject).put_bool(2, m.done);
         put_told(m.told, m.told_for_ms);
         if (m.shared) map.put_bool(5, true);
+        const LeaseTerms& terms = m.terms;
+        if (terms.scope != LeaseScope{}) map.put(6, terms.scope.site).put(7, terms.scope.repository);
+        if (terms.fence != 0) map.put(8, terms.fence);
+        if (terms.holds) map.put_bool(9, true);
+        if (terms.stalled) map.put_bool(10, true);
+        if (terms.first != 0) map.put(11, std::uint64_t{terms.first});
+        if (terms.end != 0) map.put(12, std::uint64_t{terms.end});
     }
     void operator()(const LeaseReply& m) {
         type = kLeaseReply;
@@ -126,6 +135,8 @@ struct DirectoryWriter {
         map.put(1, m.subject).put(2, m.holder);
         put_told(m.told, m.told_for_ms);
         if (m.share != 0) map.put(5, m.share);
+        if (m.fence != 0) map.put(6, m.fence);
+        if (m.covered) map.put_bool(7, true);
     }
     void put_told(Told told, std::uint64_t for_ms) {
         if (told != Told::nothing) map.put(3, static_cast<std::uint64_t>(told)).put(4, for_ms);
@@ -144,6 +155,10 @@ LeaseAsk read_lease_ask(MapReader& in) {
     LeaseAsk m{0, read_digest(in, 1), in.boolean(2)};
     read_told(in, m);
     m.shared = in.boolean(5);
+    const auto chunk = [&](int key) { return static_cast<ChunkIndex>(in.number(key, 0, kLeaseChunksMax)); };
+    m.terms = {{in.number(6), in.number(7)}, in.number(8, 0, kFenceMax), in.boolean(9), in.boolean(10), chunk(11),
+               chunk(12)};
+    if (m.terms.is_range() && m.terms.first >= m.terms.end) in.reject("a range without a chunk");
     return m;
 }
 
@@ -151,6 +166,8 @@ LeaseReply read_lease_reply(MapReader& in) {
     LeaseReply m{0, read_digest(in, 1), read_node(in, 2)};
     read_told(in, m);
     m.share = in.number(5, 0, kWholeShare);
+    m.fence = in.number(6, 0, kFenceMax);
+    m.covered = in.boolean(7);
     return m;
 }
 

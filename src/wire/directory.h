@@ -139,6 +139,26 @@ enum class Told : std::uint8_t {
 };
 inline constexpr std::uint64_t kToldForMax = 3'600'000;  // ms
 inline constexpr std::uint64_t kWholeShare = 1'000'000;  // shares are millionths
+inline constexpr std::uint64_t kFenceMax = std::uint64_t{1} << 62U;
+
+/// By whose right, and under which name, a blob is asked for outside. XXH3-64 of each; 0: the subject says it all.
+struct LeaseScope {
+    std::uint64_t site = 0;  // the registry, and the account that it is seen with
+    std::uint64_t repository = 0;
+    auto operator<=>(const LeaseScope&) const = default;
+};
+
+/// Which lease of a subject is meant.
+struct LeaseTerms {
+    LeaseScope scope = {};
+    std::uint64_t fence = 0;  // the highest that the asker was told for the subject, at most kFenceMax
+    bool holds = false;       // that was its own lease, which it renews or gives back
+    bool stalled = false;     // with `holds`: it has not got on since it asked last
+    ChunkIndex first = 0;     // the first chunk that it has yet to fetch
+    ChunkIndex end = 0;       // behind the last one of a range; 0: all the rest, in order
+    [[nodiscard]] bool is_range() const { return end != 0; }
+    bool operator==(const LeaseTerms&) const = default;
+};
 
 /// "May I fetch this from outside the mesh?" Asked again while the fetch goes on. `done`: the right is given back, and
 /// nothing is answered. `shared`: the subject is a rate that all who fetch keep together, and each gets a share of it.
@@ -149,6 +169,7 @@ struct LeaseAsk {
     Told told = Told::nothing;       // with `done`
     std::uint64_t told_for_ms = 0;   // how long that is true, at most kToldForMax
     bool shared = false;
+    LeaseTerms terms = {};
     bool operator==(const LeaseAsk&) const = default;
 };
 
@@ -159,6 +180,8 @@ struct LeaseReply {
     Told told = Told::nothing;      // then nobody has to, for told_for_ms
     std::uint64_t told_for_ms = 0;
     std::uint64_t share = 0;        // of what is shared, kWholeShare at most
+    std::uint64_t fence = 0;        // of the holder's lease: higher than that of each one before it
+    bool covered = false;           // of a range: the holder has it, or is about to, by its lease in order
     bool operator==(const LeaseReply&) const = default;
 };
 

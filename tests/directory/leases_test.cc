@@ -100,9 +100,12 @@ TEST_CASE("an owner that is down costs a moment; without any the asker fetches")
     const auto owners = net.at(0).core->owners(blob(1));
     std::uint64_t asker = 0;
     while (std::ranges::count(owners, node_id(asker)) != 0) ++asker;
+    CHECK_FALSE(net.ask_lease(asker, blob(1)).by_deputy);
     net.silent.insert(owners[0]);
     const auto begin = net.now;
-    CHECK(net.ask_lease(asker, blob(1)).granted);
+    const auto said = net.ask_lease(asker, blob(1));
+    CHECK(said.granted);
+    CHECK(said.by_deputy);
     CHECK(millis_of(net.now - begin) <= 220);
     net.silent.insert(owners[1]);
     net.silent.insert(owners[2]);

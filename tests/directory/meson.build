@@ -1,7 +1,7 @@
 test('directory', executable(
   'directory_test',
   'holders_test.cc',
-  'leases_test.cc',
+  'lease_book_test.cc', 'leases_test.cc',
   'lookup_test.cc',
   'shares_test.cc',
   dependencies: [directory_dep, doctest_dep],

@@ -65,9 +65,9 @@ class Net : public fastreg::test::VirtualNet<Directory, Answers, Action> {
     }
 
     /// Asks whether node `n` may fetch it, and runs until there is an answer.
-    LeaseSaid ask_lease(std::uint64_t n, const Digest& subject) {
+    LeaseSaid ask_lease(std::uint64_t n, const Digest& subject, const Terms& terms = {}) {
         at(n).leases.clear();
-        act(node_id(n), [&](Node& node, Outbox& out) { node.core->ask_lease(now, ++lookup_, subject, out); });
+        act(node_id(n), [&](Node& node, Outbox& out) { node.core->ask_lease(now, ++lookup_, subject, terms, out); });
         const auto end = now + 2s;
         while (at(n).leases.empty() && now < end) step(end);
         REQUIRE(at(n).leases.size() == 1);
@@ -86,8 +86,8 @@ class Net : public fastreg::test::VirtualNet<Directory, Answers, Action> {
     void lose_link(std::uint64_t n, std::uint64_t other) {
         act(node_id(n), [&](Node& node, Outbox& out) { node.core->on_unreachable(now, node_id(other), out); });
     }
-    void give_back(std::uint64_t n, const Digest& subject, Word word = {}) {
-        act(node_id(n), [&](Node& node, Outbox& out) { node.core->give_back_lease(now, subject, word, out); });
+    void give_back(std::uint64_t n, const Digest& subject, Word word = {}, const Terms& terms = {}) {
+        act(node_id(n), [&](Node& node, Outbox& out) { node.core->give_back_lease(now, subject, terms, word, out); });
     }
 
   private:

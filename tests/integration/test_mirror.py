@@ -258,12 +258,12 @@ def test_several_ranges_of_a_cold_blob_come_before_the_rest():
 def test_several_ranges_of_what_cannot_be_had():
     """The registry was asked twice for one client, who heard after twice the time."""
     with mirrored(1) as (mesh, upstream):
-        layer = os.urandom(300_000)
-        upstream.push_manifest("library/app", "v1", [layer])
+        layers = [os.urandom(300_000) for _ in range(2)]
+        upstream.push_manifest("library/app", "v1", layers)
         equal(mesh[1].get("/v2/library/app/manifests/v1").status, 200, "the manifest")
         upstream.away = 404
         asked = []
-        for ranges in ("bytes=5-9", "bytes=5-9,200000-200009"):
+        for layer, ranges in zip(layers, ("bytes=5-9", "bytes=5-9,200000-200009")):
             upstream.forget()
             answer = mesh[1].get(f"/v2/library/app/blobs/{digest_of(layer)}", Range=ranges)
             equal(answer.status, 503, f"what the client hears: {answer.body[:200]}")
@@ -424,6 +424,24 @@ def test_a_range_comes_before_the_rest():
         check(upstream.bytes <= len(layer) * 1.01, f"{upstream.bytes} bytes came for {len(layer)}")
 
 
+def test_a_range_that_the_fetcher_has_passed_comes_from_it():
+    """The registry was asked for it a second time, by each node that came late."""
+    with mirrored(2) as (mesh, upstream):
+        layer = os.urandom(24_000_000)
+        upstream.push_manifest("library/app", "v1", [layer])
+        path = f"/v2/library/app/blobs/{digest_of(layer)}"
+        equal(mesh[1].get("/v2/library/app/manifests/v1").status, 200, "the manifest")
+        upstream.forget()
+        upstream.rate = 4_000_000
+        with concurrent.futures.ThreadPoolExecutor(1) as side:
+            whole = side.submit(mesh[1].get, path)
+            until(lambda: upstream.bytes > 14_000_000, "the fetch is beyond the range")
+            part = mesh[2].get(path, Range="bytes=5000000-5999999")
+            equal((part.status, part.body == layer[5_000_000:6_000_000]), (206, True), "the range")
+            equal(digest_of(whole.result().body), digest_of(layer), "the whole")
+        equal(upstream.count("GET", "/blobs/"), 1, f"{upstream.asked}")
+
+
 def test_several_ranges_come_before_the_rest():
     """Who mounts an image reads several places at once: one of them came first, and the others waited for all that is
     in front of them."""
@@ -514,6 +532,40 @@ def test_the_fetching_node_dies():
         for node in mesh.nodes[1:]:
             follow(node)
         check(upstream.bytes <= len(layer) * 1.25, f"{upstream.bytes} bytes came for {len(layer)}")
+
+
+def test_the_fetching_node_stands_still_and_goes_on():
+    """Its successor had the lease by then, and both fetched all the rest."""
+    with mirrored(3) as (mesh, upstream):
+        layer = os.urandom(48_000_000)
+        upstream.push_manifest("library/app", "v1", [layer])
+        path = f"/v2/library/app/blobs/{digest_of(layer)}"
+        for node in mesh.nodes:
+            equal(node.get("/v2/library/app/manifests/v1").status, 200, "the manifest")
+        upstream.forget()
+        upstream.rate = 6_000_000
+
+        def pull_at(node):
+            equal(digest_of(node.get(path).body), digest_of(layer), f"the bytes at node {node.number}")
+
+        with concurrent.futures.ThreadPoolExecutor(3) as side:
+            pulls = [side.submit(pull_at, mesh[1])]
+            until(lambda: upstream.bytes > 1_000_000, "the first node fetches")
+            pulls += [side.submit(pull_at, node) for node in mesh.nodes[1:]]
+            until(lambda: upstream.bytes > 5_000_000, "it is under way")
+            mesh[1].process.send_signal(signal.SIGSTOP)
+            try:
+                until(lambda: upstream.count("GET", "/blobs/") > 1, "another one goes on", 20)
+                begun = upstream.bytes
+                until(lambda: upstream.bytes > begun + 6_000_000, "and has renewed its lease")
+            finally:
+                mesh[1].process.send_signal(signal.SIGCONT)
+            for one in pulls:
+                one.result()
+        # The first one; or its successor, where the first is the owner whose word counts.
+        check(any("upstream.lease_lost" in node.log_text() for node in mesh.nodes), "one of the two says that it stops")
+        # What the first connection had in its buffers came for nothing.
+        check(upstream.bytes <= len(layer) * 1.4, f"{upstream.bytes} bytes came for {len(layer)}")
 
 
 if __name__ == "__main__":

@@ -46,6 +46,8 @@ TEST_CASE("every directory message survives the wire") {
         LeaseReply{12, digest("a"), {}, Told::here, kToldForMax},
         LeaseAsk{.request = 13, .subject = digest("a"), .shared = true},
         LeaseReply{13, digest("a"), node(4), Told::nothing, 0, kWholeShare},
+        LeaseAsk{.request = 14, .subject = digest("a"), .terms = {{UINT64_MAX, 7}, kFenceMax, true, true, 3, 262'144}},
+        LeaseReply{.request = 14, .subject = digest("a"), .holder = node(4), .fence = kFenceMax, .covered = true},
     };
     for (const auto& message : messages) {
         CAPTURE(message.index());
@@ -97,4 +99,14 @@ TEST_CASE("a time for which nothing was told is nothing") {
     };
     CHECK(std::get<LeaseAsk>(lease(0x29, MapWriter().put(1, digest("a")))).told_for_ms == 0);
     CHECK(std::get<LeaseReply>(lease(0x2a, MapWriter().put(1, digest("a")).put(2, node(1)))).told_for_ms == 0);
+}
+
+TEST_CASE("a lease over no chunk, over more than a blob has, or with a fence beyond the last is refused") {
+    const auto is_taken = [](LeaseTerms terms) {
+        return decode_directory(encode(LeaseAsk{.subject = digest("a"), .terms = terms})).has_value();
+    };
+    CHECK(is_taken({.first = 4, .end = 5}));
+    CHECK_FALSE(is_taken({.first = 5, .end = 5}));
+    CHECK_FALSE(is_taken({.end = 262'145}));
+    CHECK_FALSE(is_taken({.fence = kFenceMax + 1}));
 }

@@ -137,15 +137,15 @@ void Core::ask_directory(const Digest& digest, FoundAnswer answer) {
     drain();
 }
 
-void Core::ask_lease(const Digest& subject, LeaseAnswer answer) {
+void Core::ask_lease(const Digest& subject, const directory::Terms& terms, LeaseAnswer answer) {
     const directory::LookupId id = next_ask_++;
     leases_.emplace(id, std::move(answer));
-    parts_.directory.ask_lease(parts_.now(), id, subject, parts_.directory_out);
+    parts_.directory.ask_lease(parts_.now(), id, subject, terms, parts_.directory_out);
     drain();
 }
 
-void Core::give_back_lease(const Digest& subject, directory::Word word) {
-    parts_.directory.give_back_lease(parts_.now(), subject, word, parts_.directory_out);
+void Core::give_back_lease(const Digest& subject, directory::Word word, const directory::Terms& terms) {
+    parts_.directory.give_back_lease(parts_.now(), subject, terms, word, parts_.directory_out);
     drain();
 }
 

@@ -134,8 +134,9 @@ class Core final : private transfer::LocalBlobs {
     /// Whether this node is the one of the mesh that may fetch `subject` from outside; see directory.h. Asked again
     /// within 10 s where that takes longer.
     using LeaseAnswer = std::function<void(const directory::LeaseSaid&)>;
-    void ask_lease(const Digest& subject, LeaseAnswer answer);
-    void give_back_lease(const Digest& subject, directory::Word word = {});
+    void ask_lease(const Digest& subject, LeaseAnswer answer) { ask_lease(subject, {}, std::move(answer)); }
+    void ask_lease(const Digest& subject, const directory::Terms& terms, LeaseAnswer answer);
+    void give_back_lease(const Digest& subject, directory::Word word = {}, const directory::Terms& terms = {});
     /// A blob from outside is in the store: tells the directory.
     void on_mirrored(const Digest& digest, std::uint64_t size);
     /// Once, on the loop, unless this ends before.

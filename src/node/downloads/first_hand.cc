@@ -13,7 +13,7 @@ namespace {
 constexpr Duration kLeaseAgain = 300ms;  // while it fetches; a lease lives 10 s, and 700 ms when the link broke
 constexpr Duration kWaitForOther = 1s;   // another node fetches: how long without a new chunk before it is asked again
 constexpr Duration kLeaseFreed = 750ms;  // the link to the one that fetches broke: when its lease is free if it died
-/// Before this one fetches as well, whatever the lease says; or, where chunks are large, what one takes on a slow line.
+/// Before the holder of a lease is given up, whatever its owner says; or what a large chunk takes on a slow line.
 constexpr Duration kTrustOther = 15s;         // the lease of one that died is free after 10
 constexpr std::uint64_t kSlowLine = 100'000;  // bytes a second
 constexpr Duration kTrustLimited = 60s;       // where the registry has a limit: its blobs wait for each other
@@ -23,6 +23,7 @@ constexpr std::size_t kPassagesMax = 16;      // each keeps a connection for as 
 constexpr Duration kUnreachable = 2500ms;
 constexpr Duration kOutagePause = 5s;
 constexpr Duration kTurn = 1s;
+constexpr Duration kMissingLives = 3s;  // who has just pushed it there waits no longer
 constexpr Duration kBesideAgain = 60s;  // a registry that refused what members have is asked again
 constexpr std::uint64_t kTellingBytes = 4 << 20;  // fewer say little of a registry's speed
 /// Of who has no byte yet: then its client is told to come again. While the others get on it waits longer.
@@ -37,6 +38,7 @@ class FirstHand::Pull final : public OutsideFetch {
     Pull(FirstHand& owner, const Digest& digest, Origin::Place place)
         : OutsideFetch(owner.parts_, digest, std::move(place)),
           lease(digest),
+          terms{.scope = place_.scope()},
           moved(owner.parts_.now()),
           since(moved),
           owner_(owner) {}
@@ -45,11 +47,11 @@ class FirstHand::Pull final : public OutsideFetch {
     void begin();
     [[nodiscard]] bool hurries() const override { return true; }
 
-    /// Where registries have the same blob one node fetches it from one of them. When that one wants it left alone, the
-    /// others go on under a lease for the blob at their own.
-    [[nodiscard]] Digest at_site() const;
-    Digest lease;        // of the blob, or at_site()
-    Instant left_alone;  // until then no node may have the lease of the blob
+    /// Those whom the holder of the blob's lease gives nothing choose one of themselves, by a lease of another subject.
+    void go_apart();
+    [[nodiscard]] bool is_apart() const { return lease != digest_; }
+    Digest lease;            // its subject
+    directory::Terms terms;  // as they were asked for last, with the fence that was told then
 
     bool granted = false;
     bool queued = false;  // for its turn
@@ -66,7 +68,7 @@ class FirstHand::Pull final : public OutsideFetch {
     /// Bytes a second of its registry, from the first chunk to the last; 0: too little came to tell.
     [[nodiscard]] double speed() const;
     [[nodiscard]] const std::string& site() const { return place_.site; }
-    void give_back_lease() { parts_.directory.give_back_lease(parts_.now(), lease, {}, parts_.directory_out); }
+    void give_back_lease(directory::Word word = {});
     /// The registry gives nothing now, to whatever node. From another member it may still come: the transfer core knows
     /// when nobody is left.
     void refuse(const Error& error);
@@ -159,20 +161,26 @@ void FirstHand::Pull::on_not_stored(store::ChunkOutcome outcome, int os_errno) {
     owner_.events_.failed(digest_, {Errc::corrupt, 0, what});
 }
 
-Digest FirstHand::Pull::at_site() const {
-    return digest_of(HashAlg::sha256, as_bytes(digest_.str() + " at " + place_.site));
+void FirstHand::Pull::go_apart() {
+    lease = digest_of(HashAlg::sha256, as_bytes(digest_.str() + " apart"));
+    terms = {.scope = terms.scope};
+    moved = parts_.now();
 }
 
-/// Whoever else waits for the lease would ask at once, and make it worse.
+void FirstHand::Pull::give_back_lease(directory::Word word) {
+    if (terms.fence == 0) terms.holds = false;  // a deputy's: it goes by its holder alone
+    parts_.directory.give_back_lease(parts_.now(), lease, terms, word, parts_.directory_out);
+    terms.holds = false;
+    if (!is_apart() || word.told == wire::Told::nothing) return;
+    parts_.directory.give_back_lease(parts_.now(), digest_, {.scope = terms.scope}, word, parts_.directory_out);
+}
+
+/// Whoever else waits for the lease would ask the same at once.
 void FirstHand::Pull::on_refused(const Error& error, Duration rest) {
-    const Instant now = parts_.now();
-    if (rest > Duration{}) {
-        left_alone = std::max(left_alone, now + rest);
-        parts_.directory.give_back_lease(now, at_site(), {wire::Told::not_now, rest}, parts_.directory_out);
-        parts_.directory.give_back_lease(now, digest_, {wire::Told::not_now, left_alone - now}, parts_.directory_out);
-    } else {
-        give_back_lease();
-    }
+    directory::Word word;
+    if (error.code == Errc::not_found) word = {wire::Told::missing, kMissingLives};
+    if (rest > Duration{}) word = {wire::Told::not_now, rest};
+    give_back_lease(word);
     refuse(error);
 }
 
@@ -229,7 +237,9 @@ void FirstHand::ask_lease(const Digest& digest, Pull& pull) {
     pull.wake = Instant::never();
     const directory::LookupId id = next_ask_++;
     asked_.emplace(id, digest);
-    parts_.directory.ask_lease(parts_.now(), id, pull.lease, parts_.directory_out);
+    pull.terms.first = pull.partial ? pull.partial->map().first_missing() : 0;
+    pull.terms.stalled = !pull.take_progress() && pull.terms.holds;
+    parts_.directory.ask_lease(parts_.now(), id, pull.lease, pull.terms, parts_.directory_out);
 }
 
 void FirstHand::on_lease(const directory::LeaseSaid& said) {
@@ -240,49 +250,77 @@ void FirstHand::on_lease(const directory::LeaseSaid& said) {
     asked_.erase(asked);
     const auto at = pulls_.find(digest);
     if (at == pulls_.end() || at->second->lease != said.subject) {
-        if (said.granted) parts_.directory.give_back_lease(parts_.now(), said.subject, {}, parts_.directory_out);
+        if (said.granted) parts_.directory.give_back_lease(parts_.now(), said.subject, {}, {}, parts_.directory_out);
         return;
     }
     Pull& pull = *at->second;
     pull.queued = false;
-    const Instant now = parts_.now();
     const ChunkIndex here = pull.partial ? pull.partial->map().set_count() : 0;
     if (here > std::exchange(pull.seen, here)) pull.has_moved();
-    if (!said.granted && said.word.told == wire::Told::not_now) {
-        if (std::exchange(pull.lease, digest) == digest) {
-            pull.left_alone = now + said.word.lives;
-            pull.lease = pull.at_site();
-            return ask_lease(digest, pull);
-        }
-        pull.wake = now + std::max<Duration>(said.word.lives, kWaitForOther);
-        if (pull.fetching()) return;
-        const std::string left = std::to_string(millis_of(said.word.lives) / 1000 + 1);
-        const std::string what = "upstream wants nobody to ask for " + digest.str() + " for another ";
-        return pull.refuse({Errc::unavailable, 0, what + left + " s"});
+    if (said.word.told == wire::Told::not_now || said.word.told == wire::Told::missing) {
+        return hear_word(digest, pull, said.word);
     }
-    // Those who get no link to the holder of the lease choose one of themselves.
-    if (!said.granted && pull.lease == digest && unreachable(said.fetcher)) {
-        pull.lease = pull.at_site();
-        return ask_lease(digest, pull);
+    if (!said.granted) return follow(digest, pull, said);
+    // What a deputy grants anew succeeds nobody: the owner itself may know of a holder.
+    if (!said.by_deputy) {
+        pull.terms.fence = said.fence;
+    } else if (!pull.terms.holds) {
+        pull.terms.fence = 0;
     }
+    pull.terms.holds = true;
+    lead(digest, pull);
+}
+
+/// What its registry said to another node.
+void FirstHand::hear_word(const Digest& digest, Pull& pull, directory::Word word) {
+    pull.wake = parts_.now() + std::max<Duration>(word.lives, kWaitForOther);
+    if (pull.fetching()) return;
+    pull.terms.holds = false;
+    if (word.told == wire::Told::missing) {
+        return pull.refuse({Errc::not_found, 0, "upstream has no " + digest.str() + ", as it told a node just now"});
+    }
+    const std::string left = std::to_string(millis_of(word.lives) / 1000 + 1);
+    const std::string what = "upstream wants nobody to ask for " + digest.str() + " for another ";
+    pull.refuse({Errc::unavailable, 0, what + left + " s"});
+}
+
+void FirstHand::lead(const Digest& digest, Pull& pull) {
+    pull.granted = true;
+    pull.wake = parts_.now() + kLeaseAgain;
+    if (pull.passes) return events_.nobody_keeps(digest);
+    if (pull.fetching()) return pull.end_trickle();
+    if (pull.partial) pull.begin();
+}
+
+/// Another node has the lease.
+void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseSaid& said) {
+    const Instant now = parts_.now();
+    if (pull.terms.holds) {
+        if (said.by_deputy || said.fence < pull.terms.fence) return lead(digest, pull);
+        // This node stood still, or got nothing, and its successor fetches the rest.
+        log::info("upstream.lease_lost", {{"digest", digest.brief()}, {"to", said.fetcher.brief()}});
+        pull.stop();
+        pull.has_moved();
+    }
+    pull.terms.holds = false;
+    pull.terms.fence = std::max(pull.terms.fence, said.fence);
     // A node that holds the lease and gives nothing holds up nobody for long.
     const std::uint64_t chunk = pull.partial ? pull.partial->grid().chunk_size() : 0;
     Duration trust = std::max<Duration>(kTrustOther, std::chrono::milliseconds(chunk * 1000 / kSlowLine));
     if (const Pacer* pacer = pull.origin().pacer(); pacer != nullptr && pacer->limited()) trust = kTrustLimited;
-    pull.granted = said.granted || now >= pull.moved + trust;
-    if (!pull.granted) {
-        pull.fetcher = said.fetcher;
-        pull.wake = now + kWaitForOther;
-        parts_.transfer.on_upstream_bytes(now, digest);  // no longer than `trust`
-        parts_.transfer.on_holder(now, digest, {said.fetcher, false}, parts_.transfer_out);
-        // That one has it soon, and gives it: whether a registry is wanted then is another question.
-        if (pull.beside && !pull.fetching()) over(digest, false);
-        return;
+    const bool in_vain = now >= pull.moved + trust;
+    if (!pull.is_apart() && (in_vain || unreachable(said.fetcher))) {
+        pull.go_apart();
+        return ask_lease(digest, pull);
     }
-    pull.wake = now + kLeaseAgain;
-    if (pull.passes) return events_.nobody_keeps(digest);
-    if (pull.fetching()) return pull.end_trickle();
-    if (pull.partial) pull.begin();
+    if (in_vain) return lead(digest, pull);
+    pull.granted = false;
+    pull.fetcher = said.fetcher;
+    pull.wake = now + kWaitForOther;
+    parts_.transfer.on_upstream_bytes(now, digest);  // no longer than `trust`
+    parts_.transfer.on_holder(now, digest, {said.fetcher, false}, parts_.transfer_out);
+    // That one has it soon, and gives it: whether a registry is wanted then is another question.
+    if (pull.beside && !pull.fetching()) over(digest, false);
 }
 
 const FirstHand::Outage* FirstHand::outage_of(const NodeId& node) {

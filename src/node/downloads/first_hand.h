@@ -80,6 +80,10 @@ class FirstHand {
 
     using Turn = std::pair<Digest, ReaderId>;  // 0: of the download that keeps it
     void ask_lease(const Digest& digest, Pull& pull);
+    // What the answer to that leads to.
+    void hear_word(const Digest& digest, Pull& pull, directory::Word word);
+    void lead(const Digest& digest, Pull& pull);
+    void follow(const Digest& digest, Pull& pull, const directory::LeaseSaid& said);
     /// When links for chunks to one node failed, one after the other.
     struct Outage {
         Instant first, last;

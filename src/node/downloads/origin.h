@@ -10,10 +10,12 @@
 
 #include "base/bytes.h"
 #include "base/digest.h"
+#include "base/hash.h"
 #include "base/instant.h"
 #include "base/pacer.h"
 #include "base/result.h"
 #include "http/range.h"
+#include "wire/directory.h"
 
 namespace fastreg::node {
 
@@ -49,6 +51,10 @@ class Origin {
         std::string repository;  // as the registry names it: "library/alpine"
         bool manifest = false;
         std::string site = {};  // the registry, and whose eyes it is seen with; the same on all nodes
+        /// What is said there is true for all who ask in this scope, and for nobody else.
+        [[nodiscard]] wire::LeaseScope scope() const {
+            return {xxh3_64(as_bytes(site)), xxh3_64(as_bytes(repository))};
+        }
     };
 
     virtual ~Origin() = default;

@@ -56,7 +56,12 @@ void OutsideFetch::fetch_from(ChunkIndex first) {
                {"from", grid().offset_of(first)},
                {"bytes", partial->size()}});
     since_ = parts_.now();
+    answered_ = false;
     fetch_ = place_.origin->fetch(place_, digest_, partial->size(), grid().offset_of(first), *this);
+}
+
+bool OutsideFetch::take_progress() {
+    return std::exchange(got_on_, false) || (fetch_ && !answered_) || waits_for_its_turn() || rests();
 }
 
 void OutsideFetch::end_trickle() {
@@ -68,6 +73,7 @@ void OutsideFetch::pay(std::uint64_t bytes) {
     if (Meters* meters = parts_.options.meters) meters->upstream_bytes.add(bytes);
     each_pacer([&](Pacer& pacer) { pacer.pay(parts_.now(), bytes); });
     turn_left_ -= std::min<std::uint64_t>(turn_left_, bytes);
+    got_on_ = answered_ = true;
     since_gave_ += bytes;
     if (since_gave_ < kWorthWaiting) return;
     since_gave_ = 0;

@@ -32,6 +32,9 @@ class OutsideFetch : public Origin::Receiver {
     /// When its registry last gave what is worth waiting for: not of one that trickles. Now, where a limit alone holds
     /// it back.
     [[nodiscard]] Instant gave() const { return waits_for_its_turn() ? parts_.now() : gave_; }
+    /// Whether bytes came since this was asked last, or another node would wait for them as well: for the first one of
+    /// a request, which has a time limit of its own, for a limit, or for the next try.
+    [[nodiscard]] bool take_progress();
     /// Takes a connection that has trickled for two minutes for broken: others could use its place.
     void end_trickle();
 
@@ -94,6 +97,8 @@ class OutsideFetch : public Origin::Receiver {
     std::shared_ptr<BlockPool> pool_;
     std::shared_ptr<bool> life_ = std::make_shared<bool>();  // another one when what was under way no longer counts
     bool given_ = false;                                     // a chunk, by the registry
+    bool answered_ = false;                                  // a byte came over this connection
+    bool got_on_ = false;                                    // since take_progress()
     Instant since_{};                                        // of the connection
     Instant gave_{};
     std::uint64_t since_gave_ = 0;                           // bytes

@@ -15,7 +15,7 @@ void SharedRates::look(Instant now, const std::set<Origin*>& in_use) {
         Origin* const origin = use.first;
         if (in_use.contains(origin)) return false;
         origin->set_share(now, 0);
-        parts_.directory.give_back_lease(now, origin->mesh_limit().subject, {}, parts_.directory_out);
+        parts_.directory.give_back_lease(now, origin->mesh_limit().subject, {}, {}, parts_.directory_out);
         return true;
     });
     for (Origin* const origin : in_use) {

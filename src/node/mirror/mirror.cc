@@ -4,7 +4,6 @@
 #include <set>
 
 #include "base/glob.h"
-#include "base/hash.h"
 #include "base/log.h"
 #include "registry/annotations.h"
 #include "registry/site.h"
@@ -18,10 +17,7 @@ namespace {
 constexpr Duration kManifestKnown = 10s;  // who asked for it in the same moment reads its row
 constexpr Duration kForGood = 1h;         // of a tag that is looked up once
 constexpr Duration kRefusalLives = 3s;    // or "no such thing": who has just pushed it there waits no longer
-constexpr std::size_t kRangesMax = 8;     // whole in memory
-constexpr std::size_t kRangesWaitingMax = 256;
 constexpr std::size_t kLinksReadMax = 128;  // at a time; few manifests have more than forty blobs
-constexpr Duration kRangeAgain = 100ms;   // while another node fetches one of the same blob
 constexpr std::uint64_t kRenewAfterMs = 10ULL * 24 * 3600 * 1000;  // of the 30 days that rows live
 
 /// What stands in front of a site's repositories in rows.
@@ -49,7 +45,8 @@ Mirror::Mirror(Core& core, std::vector<MirrorSite> sites, MirrorOptions options)
       options_(std::move(options)),
       marks_(core),
       questions_(core, options_.patience),
-      listings_([&core] { return core.now(); }, options_.tag_ttl) {}
+      listings_([&core] { return core.now(); }, options_.tag_ttl),
+      ranges_(core, options_.patience) {}
 
 std::optional<std::string> Mirror::rows_of(const r::Name& name, bool known) const {
     const std::string registry = r::registry_name(name.registry.empty() ? name.ns : name.registry);
@@ -76,9 +73,12 @@ repo::BlobLinkValue Mirror::link_to(std::string_view repository, std::uint64_t s
     return {size, scope.empty() ? From::upstream_public : From::upstream_private, scope};
 }
 
+Origin::Place Mirror::place_of(std::string_view repository, bool manifest) const {
+    return {&origin_of(repository), upstream_name(repository), manifest, rows_in(site_of(repository))};
+}
+
 void Mirror::remember(const std::string& repository, const Digest& digest, bool manifest) {
-    core_.downloads().first_hand().found_at(
-        digest, {&origin_of(repository), upstream_name(repository), manifest, rows_in(site_of(repository))});
+    core_.downloads().first_hand().found_at(digest, place_of(repository, manifest));
 }
 
 void Mirror::renew(const std::string& repository, const std::vector<repo::Row>& rows) {
@@ -124,58 +124,9 @@ void Mirror::renew_manifest(const std::string& repository,
     });
 }
 
-void Mirror::range_first(const std::string& repository,
-                         const Digest& digest,
-                         http::ByteRange part,
+void Mirror::range_first(const std::string& repository, const Digest& digest, std::uint64_t size, http::ByteRange part,
                          Origin::OnRange done) {
-    if (waiting_ranges_.size() >= kRangesWaitingMax) {
-        return done(fail(Errc::busy, "too many other ranges are being fetched"));
-    }
-    const Origin::Place place{&origin_of(repository), upstream_name(repository), false};
-    waiting_ranges_.push_back(
-        std::make_shared<const RangeWish>(RangeWish{place, digest, part, core_.now(), std::move(done)}));
-    begin_ranges();
-}
-
-/// Those whose turn it is: the first of each blob.
-void Mirror::begin_ranges() {
-    while (ranges_.size() < kRangesMax) {
-        const auto at = std::ranges::find_if(
-            waiting_ranges_, [this](const auto& wish) { return !ranges_.contains(wish->digest); });
-        if (at == waiting_ranges_.end()) return;
-        const auto wish = *at;
-        waiting_ranges_.erase(at);
-        ranges_.insert(wish->digest);
-        fetch_range(wish);
-    }
-}
-
-void Mirror::fetch_range(const std::shared_ptr<const RangeWish>& wish) {
-    const auto end = [this, wish](Result<Bytes> bytes) {
-        ranges_.erase(wish->digest);
-        wish->done(std::move(bytes));
-        begin_ranges();
-    };
-    // It came with the rest meanwhile, or others take too long.
-    const bool here = core_.downloads().has(wish->digest, wish->part.first, wish->part.last + 1);
-    if (here || core_.now() >= wish->since + options_.patience) return end(fail(Errc::busy, "it comes with the rest"));
-    core_.holders(wish->digest, [=, this](auto, const std::vector<directory::Holder>& holders) {
-        const auto is_whole = [](const auto& holder) { return holder.kind != directory::HolderKind::partial; };
-        if (std::ranges::any_of(holders, is_whole)) return end(fail(Errc::already_exists, "a member has it"));
-        const Digest subject = digest_of(HashAlg::sha256, as_bytes("range " + wish->digest.str()));
-        const auto pacer = [origin = wish->place.origin] { return origin->has_share() ? origin->pacer() : nullptr; };
-        if (pacer() != nullptr && !pacer()->allows(core_.now())) {
-            return end(fail(Errc::busy, "the limit of this registry is used up"));
-        }
-        core_.ask_lease(subject, [=, this](const directory::LeaseSaid& said) {
-            if (!said.granted) return core_.later(kRangeAgain, [=, this] { fetch_range(wish); });
-            wish->place.origin->range(wish->place, wish->digest, wish->part, [=, this](Result<Bytes> bytes) {
-                if (pacer() != nullptr && bytes) pacer()->pay(core_.now(), bytes->size());
-                core_.give_back_lease(subject);
-                end(std::move(bytes));
-            });
-        });
-    });
+    ranges_.want({place_of(repository, false), digest, size, part}, std::move(done));
 }
 
 void Mirror::list(const std::string& repository, const std::string& path, Listings::Done done) {

@@ -3,9 +3,7 @@
 // thread only.
 #pragma once
 
-#include <deque>
 #include <functional>
-#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -17,6 +15,7 @@
 #include "node/downloads/origin.h"
 #include "node/mirror/listings.h"
 #include "node/mirror/private_marks.h"
+#include "node/mirror/ranges_first.h"
 #include "node/mirror/shared_questions.h"
 #include "registry/manifest.h"
 #include "registry/names.h"
@@ -69,9 +68,9 @@ class Mirror {
     /// A manifest of this repository names the blob, which is no proof that the repository has it: where a credential
     /// for another one brought the blob into the mesh, the registry is asked. An error: it does not say so.
     void prove(const std::string& repository, const Digest& digest, const repo::BlobLinkValue& link, Done done);
-    /// A small part of a blob that nobody in the mesh has whole, before all that is in front of it: one at a time of
-    /// each blob, for the whole mesh; the others wait for their turn. An error: it comes with the rest.
-    void range_first(const std::string& repository, const Digest& digest, http::ByteRange part, Origin::OnRange done);
+    /// A small part of a blob of `size` bytes, before all that is in front of it; see ranges_first.h.
+    void range_first(const std::string& repository, const Digest& digest, std::uint64_t size, http::ByteRange part,
+                     Origin::OnRange done);
     /// Somebody pulls by these rows of a manifest or tag, which go with time (repo/types.h): old ones are written anew.
     void renew(const std::string& repository, const std::vector<repo::Row>& rows);
     /// What upstream lists: tags or referrers. `path` stands behind the repository.
@@ -82,18 +81,10 @@ class Mirror {
     [[nodiscard]] Duration patience() const { return options_.patience; }
 
   private:
-    struct RangeWish {
-        Origin::Place place;
-        Digest digest;
-        http::ByteRange part;
-        Instant since;
-        Origin::OnRange done;
-    };
-    void begin_ranges();
-    void fetch_range(const std::shared_ptr<const RangeWish>& wish);
     /// Of a repository of rows.
     [[nodiscard]] const MirrorSite& site_of(std::string_view repository) const;
     [[nodiscard]] Origin& origin_of(std::string_view repository) const { return *site_of(repository).origin; }
+    [[nodiscard]] Origin::Place place_of(std::string_view repository, bool manifest) const;
     /// Says in the mesh that these blobs and manifests come by a credential, if they do.
     void mark(const std::string& repository, const std::set<Digest>& blobs, Done done);
     [[nodiscard]] repo::BlobLinkValue link_to(std::string_view repository, std::uint64_t size) const;
@@ -130,9 +121,8 @@ class Mirror {
     PrivateMarks marks_;
     SharedQuestions questions_;  // by "repository reference"
     Listings listings_;
+    RangesFirst ranges_;
     std::set<std::string> renewing_;  // "repository key" of rows
-    std::deque<std::shared_ptr<const RangeWish>> waiting_ranges_;
-    std::set<Digest> ranges_;  // blobs of which one is being fetched before the rest
 };
 
 }  // namespace fastreg::node

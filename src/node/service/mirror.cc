@@ -344,17 +344,17 @@ void Service::send_range_first(r::BlobPlan plan,
     }
     core_.downloads().acquire(digest, size, false, std::nullopt, [](const Status&) {});  // the rest comes as well
     if (one) {
-        mirror_->range_first(ask.name.repository, digest, part,
+        mirror_->range_first(ask.name.repository, digest, size, part,
                              [this, plan, digest, size, answer](const Result<Bytes>& bytes) {
                                  if (!bytes) return send_blob(plan, digest, size, answer);
                                  say(answer, r::Answer{plan.head, std::string(as_text(*bytes))});
                              });
         return;
     }
-    const auto first = [this, repository = ask.name.repository, digest, is_late](const http::ByteRange& range,
-                                                                                 Origin::OnRange done) {
+    const auto first = [this, repository = ask.name.repository, digest, size, is_late](const http::ByteRange& range,
+                                                                                       Origin::OnRange done) {
         if (mirror_ == nullptr || !is_late(range)) return done(fail(Errc::busy, "it comes with the rest"));
-        mirror_->range_first(repository, digest, range, std::move(done));
+        mirror_->range_first(repository, digest, size, range, std::move(done));
     };
     SeveralRanges::gather(core_, {std::move(plan), digest, size, first, mirror_->patience()}, answer);
 }

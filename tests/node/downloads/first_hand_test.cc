@@ -132,7 +132,8 @@ TEST_CASE("a registry that wants a blob left alone is not asked for it again bef
         node.pass(5s);
     }
     std::optional<directory::LeaseSaid> said;  // what another node is told
-    node.core.ask_lease(digest, [&](const directory::LeaseSaid& answer) { said = answer; });
+    const directory::Terms same_registry{.scope = Origin::Place{.repository = "library/other"}.scope()};
+    node.core.ask_lease(digest, same_registry, [&](const directory::LeaseSaid& answer) { said = answer; });
     REQUIRE(said);
     CHECK(said->word.told == wire::Told::not_now);
     CHECK(node.origin.offsets.size() == 1);

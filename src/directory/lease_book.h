@@ -1,0 +1,62 @@
+// What an owner knows of the leases that it gave: who fetches which chunks of a subject from outside the mesh, and what
+// outside said. A value inside the directory core. docs/PROTOCOL.md, "Leases".
+#pragma once
+
+#include <map>
+#include <optional>
+#include <utility>
+
+#include "directory/types.h"
+
+namespace fastreg::directory {
+
+/// A subject has one lease in order at most, and one over a range further on, whatever the scopes of those who ask:
+/// each byte is fetched once. What outside said holds for the scope that it was said to.
+class LeaseBook {
+  public:
+    explicit LeaseBook(const Options& options) : options_(options) {}
+
+    struct Verdict {
+        NodeId holder;  // none where there is a word
+        std::uint64_t fence = 0;
+        bool covered = false;  // of a range: the holder has it, or is about to, by its lease in order
+        Word word = {};
+    };
+    /// Who may fetch it from now on, or why nobody has to. A full book grants without keeping it: others may then, too.
+    [[nodiscard]] Verdict judge(Instant now, const NodeId& asker, const Digest& subject, Terms terms);
+    /// Ends the lease of `from` that `terms` name, and no later one. A `word` ends that of anybody whom it is about,
+    /// unless that one's fetch is under way.
+    void give_back(Instant now, const NodeId& from, const Digest& subject, const Terms& terms, Word word);
+    /// Its leases are free.
+    void on_gone(const NodeId& node);
+    /// Its leases are free soon, unless it asks again.
+    void on_unreachable(Instant now, const NodeId& node);
+    /// Subjects with a lease or a word; those that are over count until room is needed.
+    [[nodiscard]] std::size_t size() const { return in_order_.size() + ranges_.size() + words_.size(); }
+
+  private:
+    struct Lease {
+        NodeId holder;
+        Instant until;
+        Terms terms;           // its fence stays when it has ended: the next one is higher
+        bool renewed = false;  // the holder asks again and again
+    };
+    struct Said {
+        wire::Told told = wire::Told::nothing;
+        Instant until;
+    };
+    using Shelf = std::map<Digest, Lease>;
+    using WordKey = std::pair<Digest, wire::LeaseScope>;
+
+    [[nodiscard]] static const Lease* live(Instant now, const Shelf& shelf, const Digest& subject);
+    [[nodiscard]] std::optional<Word> word_for(Instant now, const Digest& subject, wire::LeaseScope scope) const;
+    [[nodiscard]] Verdict grant(Instant now, Shelf& shelf, const NodeId& asker, const Digest& subject, Terms terms);
+    [[nodiscard]] bool has_room(Instant now);
+
+    const Options& options_;
+    Shelf in_order_;
+    Shelf ranges_;
+    std::map<WordKey, Said> words_;
+};
+
+}  // namespace fastreg::directory

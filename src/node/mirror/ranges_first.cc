@@ -1,0 +1,74 @@
+#include "node/mirror/ranges_first.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/grid.h"
+
+namespace fastreg::node {
+namespace {
+
+constexpr std::size_t kRangesMax = 8;  // whole in memory
+constexpr std::size_t kRangesWaitingMax = 256;
+constexpr Duration kRangeAgain = 100ms;  // while another node fetches one of the same blob
+
+Pacer* pacer_of(Origin& origin) { return origin.has_share() ? origin.pacer() : nullptr; }
+
+}  // namespace
+
+void RangesFirst::want(Range range, Origin::OnRange done) {
+    if (waiting_.size() >= kRangesWaitingMax) return done(fail(Errc::busy, "too many other ranges are being fetched"));
+    waiting_.push_back(std::make_shared<const Wish>(Wish{std::move(range), core_.now(), std::move(done)}));
+    begin_next();
+}
+
+/// Those whose turn it is: the first of each blob.
+void RangesFirst::begin_next() {
+    while (begun_.size() < kRangesMax) {
+        const auto at =
+            std::ranges::find_if(waiting_, [this](const Shared& wish) { return !begun_.contains(wish->digest); });
+        if (at == waiting_.end()) return;
+        const Shared wish = *at;
+        waiting_.erase(at);
+        begun_.insert(wish->digest);
+        ask(wish);
+    }
+}
+
+void RangesFirst::ask(const Shared& wish) {
+    const auto leave = [this, wish](const char* why) { end(wish, fail(Errc::busy, why)); };
+    if (core_.downloads().has(wish->digest, wish->part.first, wish->part.last + 1)) return leave("it is here by now");
+    if (core_.now() >= wish->since + patience_) return leave("other ranges take too long");
+    core_.holders(wish->digest, [=, this](auto, const std::vector<directory::Holder>& holders) {
+        const auto is_whole = [](const auto& holder) { return holder.kind != directory::HolderKind::partial; };
+        if (std::ranges::any_of(holders, is_whole)) return leave("a member has it");
+        const Pacer* const pacer = pacer_of(*wish->place.origin);
+        if (pacer != nullptr && !pacer->allows(core_.now())) return leave("the limit of this registry is used up");
+        const ChunkGrid grid(wish->blob_size);
+        const directory::Terms terms{.scope = wish->place.scope(),
+                                     .first = grid.index_at(wish->part.first),
+                                     .end = grid.index_at(wish->part.last) + 1};
+        core_.ask_lease(wish->digest, terms, [=, this](const directory::LeaseSaid& said) {
+            if (said.covered) return leave("the node that fetches the blob has come that far");
+            if (said.word.told != wire::Told::nothing) return leave("the registry refused the blob just now");
+            if (!said.granted) return core_.later(kRangeAgain, [=, this] { ask(wish); });
+            fetch(wish, terms);
+        });
+    });
+}
+
+void RangesFirst::fetch(const Shared& wish, const directory::Terms& lease) {
+    wish->place.origin->range(wish->place, wish->digest, wish->part, [=, this](Result<Bytes> bytes) {
+        if (Pacer* const pacer = pacer_of(*wish->place.origin); pacer && bytes) pacer->pay(core_.now(), bytes->size());
+        core_.give_back_lease(wish->digest, {}, lease);
+        end(wish, std::move(bytes));
+    });
+}
+
+void RangesFirst::end(const Shared& wish, Result<Bytes> bytes) {
+    begun_.erase(wish->digest);
+    wish->done(std::move(bytes));
+    begin_next();
+}
+
+}  // namespace fastreg::node

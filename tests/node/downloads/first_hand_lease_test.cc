@@ -1,0 +1,116 @@
+// A node that fetches from outside, and the lease by which it does. No other owner answers, so the node is its own in
+// the end; the test speaks for another one that asks it.
+#include "base/hash.h"
+#include "tests/node/downloads/outside_rig.h"
+
+using namespace fastreg;
+using namespace fastreg::node;
+using namespace fastreg::node::test;
+
+namespace {
+
+struct LeaseStory : Puller {
+    void other_asks(const Digest& subject, directory::Terms terms = {}) {
+        meet(core, 9, ++epoch);  // it answers no ping
+        const wire::LeaseAsk ask{.request = 1, .subject = subject, .terms = terms};
+        core.on_frame(peer(9), wire::Purpose::directory, wire::encode(ask));
+    }
+    /// What the node asked other owners for in the next second.
+    std::vector<directory::Terms> renewals(bool bytes_come) {
+        net.sent.clear();
+        for (int i = 0; i < 10; ++i) {
+            if (bytes_come) (void)origin.receiver->on_skipped(1'000);
+            pass(100ms);
+        }
+        std::vector<directory::Terms> all;
+        for (const auto& [to, frame] : net.sent) {
+            const auto message = wire::decode_directory(frame);
+            const auto* ask = message ? std::get_if<wire::LeaseAsk>(&*message) : nullptr;
+            if (ask != nullptr) all.push_back(ask->terms);
+        }
+        REQUIRE_FALSE(all.empty());
+        return all;
+    }
+    BootEpoch epoch = 0;
+    const Bytes blob = pattern(3'000'000);
+    const Digest digest = digest_of(HashAlg::sha256, blob);
+};
+
+}  // namespace
+
+TEST_CASE_FIXTURE(LeaseStory, "a fetcher tells the owners how far it has come, and when it gets nothing") {
+    // By the first they send ranges to it; by the second its lease runs out.
+    want(digest, blob.size());
+    for (std::size_t at = 0; at < 1'000'000; at += 10'000) {
+        (void)origin.receiver->on_bytes(ByteView(blob).subspan(at, 10'000));
+    }
+    for (unsigned n = 1; n <= 8; ++n) meet(core, n);
+    const directory::Terms going = renewals(true).back();
+    CHECK(going.holds);
+    CHECK(going.fence > 0);
+    CHECK(going.first == ChunkGrid(blob.size()).index_at(1'000'000));
+    CHECK_FALSE(going.stalled);
+    (void)renewals(false);
+    CHECK(renewals(false).back().stalled);
+}
+
+TEST_CASE_FIXTURE(LeaseStory, "a fetcher that waits for a first byte is not stalled") {
+    // Behind a registry that takes long for it two nodes would take the lease from each other for ever.
+    want(digest, blob.size());
+    for (unsigned n = 1; n <= 8; ++n) meet(core, n);
+    (void)renewals(false);
+    CHECK_FALSE(renewals(false).back().stalled);
+}
+
+TEST_CASE_FIXTURE(LeaseStory, "a fetcher that hears of a successor ends its fetch, and waits for that one's chunks") {
+    // It went on: the registry sent all the rest twice.
+    want(digest, blob.size());
+    const auto stranger_asks = [&](directory::Terms terms) {  // no member, and so no owner
+        const wire::LeaseAsk ask{.request = 1, .subject = digest, .terms = terms};
+        core.on_frame(peer(9), wire::Purpose::directory, wire::encode(ask));
+        pass(400ms);
+    };
+    stranger_asks({});
+    REQUIRE(origin.receiver != nullptr);
+    stranger_asks({.fence = 5, .holds = true});
+    CHECK(origin.receiver == nullptr);
+    CHECK(origin.offsets.size() == 1);
+    CHECK_FALSE(ended);
+}
+
+TEST_CASE_FIXTURE(LeaseStory, "those whom the holder of a lease gives nothing choose one of themselves") {
+    // All of them fetched, each for itself.
+    const Digest apart = digest_of(HashAlg::sha256, as_bytes(digest.str() + " apart"));
+    other_asks(digest);
+    want(digest, blob.size());
+    bool another_is_chosen = false;
+    SUBCASE("this one") {}
+    SUBCASE("another one, which is given as long") { another_is_chosen = true; }
+    const auto wait = [&](int seconds) {
+        for (int second = 0; second < seconds; ++second) {
+            other_asks(digest);
+            const wire::LeaseAsk ask{.request = 2, .subject = apart};
+            if (another_is_chosen) core.on_frame(peer(9), wire::Purpose::directory, wire::encode(ask));
+            pass(1s);
+        }
+    };
+    wait(another_is_chosen ? 28 : 13);
+    CHECK(origin.offsets.empty());
+    wait(6);
+    CHECK(origin.offsets.size() == 1);
+}
+
+TEST_CASE_FIXTURE(LeaseStory, "a blob that its registry does not have is not asked for there again for some seconds") {
+    // Each node that waited for the lease asked in its turn.
+    want(digest, blob.size());
+    REQUIRE(origin.receiver != nullptr);
+    origin.receiver->on_end(fail(Errc::not_found, "no such blob"));
+    pass(100ms);
+    want(digest, blob.size());
+    REQUIRE(ended);
+    CHECK(ended->error().code == Errc::not_found);
+    CHECK(origin.offsets.size() == 1);
+    pass(3s);
+    want(digest, blob.size());
+    CHECK(origin.offsets.size() == 2);
+}
