@@ -319,6 +319,29 @@ ApiResult<Manifest> parse_manifest(ByteView bytes, std::string_view content_type
     return manifest;
 }
 
+ApiResult<Manifest> parse_mirrored_manifest(ByteView bytes, std::string_view content_type) {
+    constexpr std::size_t kTypeMax = 255;  // RFC 6838, 4.2
+    const std::string type = plain_media_type(content_type);
+    auto parsed = parse_manifest(bytes, is_manifest_type(type) ? type : "");
+    if (parsed || is_schema1(type)) return parsed;
+    const ErrorCode why = parsed.error().code;
+    const bool is_type = type.starts_with("application/") && type.ends_with("+json") && type.size() <= kTypeMax &&
+                         std::ranges::all_of(type, [](char c) { return c > ' ' && c < 0x7f; });
+    const std::string_view text = as_text(bytes);
+    if (why == ErrorCode::size_invalid || !is_type || too_deep(text)) return parsed;
+    const Json json = Json::parse(text, nullptr, false);
+    if (!json.is_object()) return parsed;
+    const Json* own_type = find(json, "mediaType");
+    const bool says_so = own_type != nullptr ? *own_type == type : json.contains("schemaVersion");
+    // What clients could take for two different things under one digest (CVE-2021-41190) is none.
+    const bool two_faced = json.contains("manifests") && (json.contains("layers") || json.contains("config"));
+    if (!says_so || two_faced || json.contains("fsLayers")) return parsed;
+    Manifest opaque;
+    opaque.kind = ManifestKind::artifact;
+    opaque.media_type = type;
+    return opaque;
+}
+
 Referrer make_referrer(const Manifest& manifest, const Digest& digest, std::uint64_t size) {
     return {{manifest.media_type, digest, size}, manifest.artifact_type, manifest.annotations};
 }

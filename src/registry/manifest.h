@@ -64,6 +64,11 @@ struct Manifest {
 /// SIZE_INVALID (413) over kMaxManifestBytes, DIGEST_INVALID, UNSUPPORTED (415) for schema 1.
 [[nodiscard]] ApiResult<Manifest> parse_manifest(ByteView bytes, std::string_view content_type);
 
+/// The same for what a mirrored registry sent, which is not ours to refuse: JSON that says it is a manifest, of a type
+/// in +json, and that parse_manifest() does not take, is one of that type that names nothing. Object storage says
+/// "binary/octet-stream" of all that it has: then the manifest itself says what it is.
+[[nodiscard]] ApiResult<Manifest> parse_mirrored_manifest(ByteView bytes, std::string_view content_type);
+
 /// A type without parameters that says which kind of manifest it is.
 [[nodiscard]] bool is_manifest_type(std::string_view type);
 /// Docker's first format, which is not taken.

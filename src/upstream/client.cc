@@ -75,6 +75,7 @@ class Client::Request final : public HttpCall, private HttpReceiver {
         if (!token_.empty()) request.headers.push_back("Authorization: Bearer " + token_);
         if (!basic_.empty()) request.headers.push_back("Authorization: " + basic_);
         request.most = ask_.most;
+        request.may_leave_tls = ask_.path.starts_with("blobs/") && !ask_.unchecked;
         if (ask_.small) request.whole = std::max(kSmallWithin, owner_.patience_);
         Http& http = ask_.small ? owner_.small_ : owner_.blobs_;
         HttpReceiver& self = *this;
@@ -116,6 +117,13 @@ class Client::Request final : public HttpCall, private HttpReceiver {
                 again_ = true;
                 return;
             }
+        }
+        // The signed address that a blob was sent on to has run out; the registry gives a new one.
+        const bool ran_out = status == 403 && !ask_.head && sent_on_.empty() &&
+                                  origin_of(call_->url()) != origin_of(owner_.url_);
+        if (ran_out && !std::exchange(signed_anew_, true)) {
+            again_ = true;
+            return;
         }
         // Some take no range, or none without an end; what was read of the blob is then read once more.
         const bool no_range = status == 400 || status == 416 || status == 501;
@@ -159,6 +167,7 @@ class Client::Request final : public HttpCall, private HttpReceiver {
     bool asked_twice_ = false;
     bool again_ = false;          // the answer is passed over, and it is asked for once more
     bool without_range_ = false;  // all of it is
+    bool signed_anew_ = false;
 };
 
 class Client::TokenFetch final : private HttpReceiver {
@@ -197,7 +206,10 @@ class Client::TokenFetch final : private HttpReceiver {
         if (status_ == 200) return owner_.on_token(repository_, parse_token(text_));
         const bool rests = status_ == 429 || (status_ == 503 && headers_.has("Retry-After"));
         if (rests) return owner_.on_no_token(repository_, status_, headers_);
-        const auto code = status_ >= 500 ? Errc::unavailable : Errc::permission_denied;
+        // A refusal withdraws a tag that is known; a token server that is out of order must not.
+        const bool no_such_name = status_ == 404 && text_.find("\"errors\"") != std::string::npos;
+        const bool refused = status_ == 400 || status_ == 401 || status_ == 403 || no_such_name;
+        const auto code = refused ? Errc::permission_denied : Errc::unavailable;
         owner_.on_token(repository_,
                         fail(code, "the token server of " + owner_.url_ + " answered " + std::to_string(status_)));
     }

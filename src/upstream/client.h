@@ -24,6 +24,7 @@ struct Ask {
     std::uint64_t most = 0;    // bytes of the body
     bool small = false;        // it has a time limit as a whole, and does not wait behind blobs for a connection
     std::uint64_t end = 0;     // behind the last byte that is wanted; 0: all there is
+    bool unchecked = false;    // of a blob: no digest will check these bytes, so they must not leave TLS
 };
 
 class Client {

@@ -169,7 +169,8 @@ struct Http::Impl::Transfer {
         set(CURLOPT_QUICK_EXIT, 1L);
         set(CURLOPT_HTTP_VERSION, static_cast<long>(CURL_HTTP_VERSION_1_1));
         set(CURLOPT_PROTOCOLS_STR, "http,https");
-        set(CURLOPT_REDIR_PROTOCOLS_STR, "http,https");
+        const bool stays_sealed = request.url.starts_with("https:") && !request.may_leave_tls;
+        set(CURLOPT_REDIR_PROTOCOLS_STR, stays_sealed ? "https" : "http,https");
         set(CURLOPT_FOLLOWLOCATION, 1L);
         set(CURLOPT_MAXREDIRS, kRedirectsMax);
         set(CURLOPT_CONNECTTIMEOUT_MS, ms);
@@ -261,7 +262,8 @@ struct Http::Impl::Transfer {
         auto& transfer = *static_cast<Transfer*>(self);
         if (!transfer.at_site()) {
             if (may_lead(transfer.owner.near, transfer.named())) return CURL_PREREQFUNC_OK;
-            transfer.refused = transfer.url();
+            const std::string url = transfer.url();
+            transfer.refused = url.substr(0, url.find('?'));
             return CURL_PREREQFUNC_ABORT;
         }
         const Nearness at = nearness(address);

@@ -48,6 +48,7 @@ struct HttpRequest {
     Duration patience = 10s;           // to connect, until the first byte, and without a byte later on
     Duration whole = Duration{};       // until the last byte; 0: however long it moves
     std::uint64_t most = UINT64_MAX;   // bytes of a body; one that is longer ends with Errc::too_large
+    bool may_leave_tls = false;        // from https it may be sent on to http: a digest checks what comes
 };
 
 /// The status of an answer, behind all redirects; 0: the request failed without one.

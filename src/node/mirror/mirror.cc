@@ -110,7 +110,7 @@ void Mirror::renew_manifest(const std::string& repository,
         if (!here) return done(here);
         core_.store().read_small(digest, store::Store::kSmallMax, [=, this](const Result<Bytes>& bytes) {
             if (!bytes) return done(tl::unexpected<Error>(bytes.error()));
-            const auto parsed = r::parse_manifest(*bytes, value.media_type);
+            const auto parsed = r::parse_mirrored_manifest(*bytes, value.media_type);
             if (!parsed) return done(fail(Errc::corrupt, parsed.error().message));
             for (const auto& child : parsed->manifests) {
                 core_.read_rows(repository,
@@ -255,9 +255,7 @@ void Mirror::fetch(const std::string& repository, const Digest& digest, const st
 }
 
 void Mirror::take(const std::string& repository, Origin::Manifest manifest, Done done) {
-    // Object storage says "binary/octet-stream" of all that it has: then the manifest itself says what it is.
-    auto parsed =
-        r::parse_manifest(manifest.bytes, r::is_manifest_type(manifest.media_type) ? manifest.media_type : "");
+    auto parsed = r::parse_mirrored_manifest(manifest.bytes, manifest.media_type);
     if (!parsed) {
         const Errc code = parsed.error().code == r::ErrorCode::unsupported ? Errc::not_found : Errc::protocol;
         return done(fail(code, "upstream's manifest " + manifest.digest.str() + ": " + parsed.error().message));

@@ -274,6 +274,7 @@ void UpstreamOrigin::range(const Place& place, const Digest& digest, http::ByteR
     wanted.end = part.last + 1;
     wanted.most = part.size() + kErrorBytesMax;
     wanted.small = true;
+    wanted.unchecked = true;
     ask(std::move(wanted), [part, digest, done = std::move(done)](Result<Small*> answer) {
         if (!answer) return done(tl::unexpected<Error>(answer.error()));
         const std::string range = "bytes " + std::to_string(part.first) + "-" + std::to_string(part.last) + "/";
