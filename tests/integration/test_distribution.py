@@ -228,6 +228,13 @@ def test_deletes_and_their_gate():
                     gone = node.request(method, f"/v2/d/{path}")
                     equal(gone.status, 404, f"{method} {path} at node {node.number}")
             equal(node.get(f"/v2/d/other/blobs/{blob}").body, b"layer", "the other repository has it")
+        leaked = mesh[1].push_blob("d/d", b"a secret")
+        mount = f"/v2/d/thief/blobs/uploads/?mount={leaked}"
+        equal(mesh[1].request("POST", mount.replace("thief", "friend")).status, 201, "a mount without a source")
+        for name in ("d", "friend"):
+            equal(mesh[2].request("DELETE", f"/v2/d/{name}/blobs/{leaked}").status, 202, "deleted")
+        for node in mesh.nodes:  # its file is there for a day still
+            equal(node.request("POST", mount).status, 202, f"the same mount at node {node.number} is an upload")
 
 
 def test_no_list_is_longer_than_it_may_be():

@@ -1,7 +1,10 @@
 """The registry under TLS and with users: who gets in, who is asked, who is turned away, on every node alike."""
+import concurrent.futures
 import contextlib
 import os
 import re
+import resource
+import select
 import signal
 import socket
 import sys
@@ -392,6 +395,34 @@ def test_files_that_do_not_fit_end_the_start():
             # What is not there yet may be a moment later, as from who hands out secrets: a service manager tries again.
             equal(node.process.wait(20), 1 if "reading" in words else 2, f"the exit with {flags}: {node.log_tail()}")
             check(words in node.log_text(), f"{words!r} is not in {node.log_tail()}")
+
+
+def test_of_pushes_to_one_immutable_tag_at_once_one_is_taken():
+    """Each looked, found the tag free, and wrote it: all were told 201."""
+    with Mesh(3, "--immutable-tags", "v*") as mesh, concurrent.futures.ThreadPoolExecutor(4) as pool:
+        texts = [mesh[1].push_manifest("a/b", f"draft{n}", [b"%d" % n])[1] for n in range(4)]
+        for number in range(10):
+            def put(node, text, path=f"/v2/a/b/manifests/v{number}"):
+                return node.request("PUT", path, text, {"Content-Type": MANIFEST}).status
+            told = list(pool.map(put, [mesh[1], *mesh.nodes], texts))
+            equal(sorted(told), [201, 403, 403, 403], "what they are told")
+            equal(mesh[2].get(f"/v2/a/b/manifests/v{number}").body, texts[told.index(201)], "the tag")
+
+
+def test_ten_thousand_idle_connections_of_one_client_keep_nobody_out():
+    """It has its share, and each connection beyond that is ended at once."""
+    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    with Mesh(1, "--limits-head-timeout", "60s") as mesh, contextlib.ExitStack() as idle:
+        mesh[1].push_manifest("a/b", "v1", [b"layer"])
+        ended = select.poll()
+        for number in range(10_000):
+            ended.register(idle.enter_context(socket.create_connection(mesh[1].address(), 30, ("127.0.0.2", 0))),
+                           select.POLLIN)
+            if number % 100 == 0:
+                equal(mesh[1].get("/v2/a/b/manifests/v1").status, 200, f"another client, beside {number}")
+        until(lambda: len(ended.poll(0)) == 10_000 - 1_024, "all but its share are ended")
+        equal(mesh[1].get("/v2/a/b/manifests/v1").status, 200, "another client")
 
 
 if __name__ == "__main__":

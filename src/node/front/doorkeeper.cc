@@ -330,6 +330,7 @@ void Doorkeeper::admit(const http::Request& request, Visit visit, LetIn in, Turn
             // Who has not said who it is may do so when it pushes; who looks with a token for pulls has another then.
             const bool known = !caller->claims && !caller->user.empty();
             visit.client.may_push = !known || may(rules, *caller, access::Action::push, full_name(*errand.name));
+            visit.client.restricted = !may(rules, Caller{}, access::Action::pull, full_name(*errand.name));
             // Some clients show who they are only when they are asked. Who has nothing to show is told 404 later on.
             const std::string name = full_name(*errand.name);
             const std::string registry = name.substr(0, name.find('/'));

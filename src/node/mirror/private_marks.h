@@ -1,5 +1,6 @@
-// Which blobs came into the mesh by an account at a mirrored registry (docs/decisions/0022): a row under the digest
-// says so, and others behind it which accounts had an image that named it. Loop thread only.
+// Which blobs came into the mesh by an account at a mirrored registry, or by a push that not everybody may pull
+// (docs/decisions/0022): a row under the digest says so, and others behind it which accounts had an image that named
+// it. Loop thread only.
 #pragma once
 
 #include <functional>
@@ -16,6 +17,8 @@ namespace fastreg::node {
 class PrivateMarks {
   public:
     using Done = std::function<void(const Status&)>;
+    /// The account of such pushes. No registry has this name.
+    static constexpr const char* kPushed = "(pushed)";
 
     /// `core` outlives this.
     explicit PrivateMarks(Core& core) : core_(core) {}

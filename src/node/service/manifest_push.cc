@@ -60,9 +60,7 @@ std::vector<std::string> ManifestPush::tags() const {
     return {tags.begin(), tags.end()};
 }
 
-// Asked at the beginning, so that nothing is copied for nothing, and once more right before the tags are written: the
-// copies may have taken half a minute.
-void ManifestPush::check_tags(std::function<void()> then) {
+std::vector<std::string> ManifestPush::immutable_tags() const {
     const auto is_fixed = [this](const std::string& tag) {
         return std::ranges::any_of(options_.immutable_tags, [&](const std::string& pattern) {
             const bool whole = pattern.find(':') != std::string::npos;
@@ -71,6 +69,12 @@ void ManifestPush::check_tags(std::function<void()> then) {
     };
     std::vector<std::string> fixed = tags();
     std::erase_if(fixed, [&](const std::string& tag) { return !is_fixed(tag); });
+    return fixed;
+}
+
+// Asked at the beginning, so that nothing is copied for nothing, and once more in this push's turn.
+void ManifestPush::check_tags(std::function<void()> then) {
+    const std::vector<std::string> fixed = immutable_tags();
     if (fixed.empty()) return then();
     const auto open = std::make_shared<std::size_t>(fixed.size());
     for (const std::string& tag : fixed) {
@@ -100,7 +104,7 @@ void ManifestPush::check_parts() {
     std::map<std::string, r::Descriptor> parts;
     for (const auto& blob : manifest_.blobs) parts.emplace(repo::blob_key(blob.digest), blob);
     for (const auto& child : manifest_.manifests) parts.emplace(repo::manifest_key(child.digest), child);
-    if (parts.empty()) return keep();
+    if (parts.empty()) return mark();
     open_ = parts.size();
     for (const auto& [key, part] : parts) {
         core_.read_rows(ask_.name.repository, repo::Query::one(key),
@@ -124,7 +128,14 @@ void ManifestPush::on_part_checked(std::optional<r::Answer> refused) {
     if (refused && !refused_) refused_ = std::move(refused);
     if (--open_ != 0) return;
     if (refused_) return say(answer_, std::move(*refused_));
-    keep();
+    mark();
+}
+
+void ManifestPush::mark() {
+    if (!asker_.restricted) return keep();
+    options_.marks.leave(PrivateMarks::kPushed, {digest_}, [self = shared_from_this()](const Status& marked) {
+        marked ? self->keep() : say(self->answer_, refusal(marked.error(), r::ErrorCode::manifest_unknown));
+    });
 }
 
 void ManifestPush::keep() {
@@ -203,7 +214,22 @@ void ManifestPush::write_links(std::vector<repo::Change> links) {
     }
     links.push_back({repo::manifest_key(digest_), value.encode()});
     // Before the tags: who reads a tag finds its manifest on every quorum.
-    write(std::move(links), [self = shared_from_this()] { self->check_tags([self] { self->write_tags(); }); });
+    write(std::move(links), [self = shared_from_this()] { self->take_turn(); });
+}
+
+void ManifestPush::take_turn() {
+    if (immutable_tags().empty()) return write_tags();
+    const Instant deadline = core_.now() + options_.copy_patience;
+    options_.turns.take(ask_.name.repository, deadline, [self = shared_from_this()](const Status& taken) {
+        if (!taken) return say(self->answer_, refusal(taken.error(), r::ErrorCode::manifest_unknown));
+        // Whatever the client is told ends it.
+        self->answer_ = [&turns = self->options_.turns, repository = self->ask_.name.repository,
+                         answer = std::move(self->answer_)](ServiceAnswer said) {
+            turns.end(repository);
+            answer(std::move(said));
+        };
+        self->check_tags([self] { self->write_tags(); });
+    });
 }
 
 void ManifestPush::write_tags() {

@@ -15,7 +15,9 @@ namespace fastreg::node {
 
 struct PushOptions {
     Duration copy_patience{};  // the copies may take so long before the client is asked to push again
-    std::vector<std::string> immutable_tags{};  // patterns of TAG or REPOSITORY:TAG
+    std::vector<std::string> immutable_tags;  // patterns of TAG or REPOSITORY:TAG
+    PrivateMarks& marks;                      // both outlive the push
+    TagTurns& turns;
 };
 
 class ManifestPush : public std::enable_shared_from_this<ManifestPush> {
@@ -33,16 +35,19 @@ class ManifestPush : public std::enable_shared_from_this<ManifestPush> {
           answer_(std::move(answer)) {}
 
     [[nodiscard]] std::vector<std::string> tags() const;
+    [[nodiscard]] std::vector<std::string> immutable_tags() const;
     /// Goes on when no tag that this push names is immutable and stands at another manifest already.
     void check_tags(std::function<void()> then);
     void check_parts();
     void note_link(const registry::Descriptor& part, const repo::Row& row);
     void on_part_checked(std::optional<registry::Answer> refused);
+    void mark();
     void keep();
     void copy();
     void on_copied(const Copies& copies);
     void write_rows();
     void write_links(std::vector<repo::Change> links);
+    void take_turn();
     void write_tags();
     void confirm();
     void write(std::vector<repo::Change> changes, std::function<void()> then);

@@ -135,7 +135,7 @@ void Service::handle(r::Route route, const Client& client, OnAnswer answer) {
     const std::string who = client.user.empty() ? client.address : client.user + " at " + client.address;
     const Asker asker{
         who + (client.proxied ? " (a member passes it on)" : ""), core_.now(), client.user, client.proxied,
-        client.user.empty() ? client.host : client.user};
+        client.user.empty() ? client.host : client.user, client.restricted};
     std::visit(
         [&](auto& ask) {
             using T = std::decay_t<decltype(ask)>;
@@ -153,8 +153,8 @@ void Service::handle(r::Route route, const Client& client, OnAnswer answer) {
             } else if constexpr (std::is_same_v<T, r::PutManifest>) {
                 answer(ServiceAnswer{WholeBody{
                     options_.manifest_bytes, [this, ask = std::move(ask), asker](Bytes body, OnAnswer then) {
-                        ManifestPush::start(core_, {options_.push_timeout, options_.immutable_tags}, ask, asker,
-                                            std::move(body), std::move(then));
+                        ManifestPush::start(core_, {options_.push_timeout, options_.immutable_tags, marks_, tag_turns_},
+                                            ask, asker, std::move(body), std::move(then));
                     }}});
             } else if constexpr (std::is_same_v<T, r::DeleteManifest>) {
                 delete_manifest(ask, asker, std::move(answer));

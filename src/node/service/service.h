@@ -16,7 +16,9 @@
 #include "base/hash.h"
 #include "base/recent.h"
 #include "node/core/core.h"
+#include "node/mirror/private_marks.h"
 #include "node/service/link_release.h"
+#include "node/service/tag_turns.h"
 #include "registry/annotations.h"
 #include "registry/answers.h"
 #include "registry/route.h"
@@ -50,6 +52,7 @@ struct Client {
     bool admitted = false;   // users are known here, and this one may do what it asks for
     bool sees_default_upstream = true;  // what plain names mean there
     bool may_push = true;  // to the repository that it asks about, as far as its rights go
+    bool restricted = false;  // not everybody may pull from that repository
     std::string host = {};       // of its address; empty over a unix socket
     std::string address = {};    // as the log says it
     std::string certified = {};  // the common name of its certificate, when it showed one
@@ -66,6 +69,7 @@ struct Asker {
     std::string user = {};   // who it proved to be
     bool passed_on = false;  // by a member, which saw to it that the upload is this user's
     std::string counted_as = {};  // where limits are per client: its name here, or its host
+    bool restricted = false;      // not everybody may pull what it pushes
 };
 
 struct ServiceAnswer;
@@ -183,6 +187,8 @@ class Service {
                    OnAnswer answer);
     void commit_upload(const Name& name, const registry::UploadId& id, const Digest& digest, const Asker& asker,
                        OnAnswer answer);
+    void keep_upload(const Name& name, const registry::UploadId& id, const Digest& digest, const Asker& asker,
+                     OnAnswer answer);
     void finish_push(const Name& name, const Digest& digest, std::uint64_t size, const Asker& asker,
                      OnAnswer answer);
     void log_deleted(std::string_view event, const std::string& repository, const std::string& what,
@@ -237,6 +243,9 @@ class Service {
     ServiceOptions options_;
     [[nodiscard]] OnAnswer counted(OnAnswer answer);
 
+    PrivateMarks marks_{core_};
+    TagTurns tag_turns_{core_};
+    Recent<Digest, std::string> pushed_to_{16'384};  // the repository of each blob's last push through this node
     std::string draining_;
     /// Ended by whoever lets go of the answer last, which may be an io thread.
     std::shared_ptr<std::atomic<std::size_t>> changes_in_hand_ = std::make_shared<std::atomic<std::size_t>>(0);
@@ -245,6 +254,7 @@ class Service {
         std::shared_ptr<store::UploadFile> file;
         Instant since;
         std::string user;  // who began it, and alone may go on with it
+        bool restricted = false;
     };
     std::map<registry::UploadId, OpenUpload> upload_files_;
     std::set<registry::UploadId> writing_;  // with a body in hand

@@ -54,6 +54,13 @@ void Service::mount_touched(const r::StartUpload& ask, const repo::BlobLinkValue
 // Who knows a digest and not its repository: to know it is no right, so whoever may not read every repository was
 // stopped at the door. The blob has to be here; to look further would take longer than most uploads.
 void Service::mount_unnamed(r::StartUpload ask, const Asker& asker, OnAnswer answer) {
+    // The file of a deleted blob stays until it is collected: only a link that lives says that it is not one.
+    if (options_.deletes) {
+        const std::string* const from = pushed_to_.find(*ask.mount);
+        if (from == nullptr) return open_upload(ask, asker, std::move(answer));
+        ask.from = *from;
+        return start_upload(std::move(ask), asker, std::move(answer));
+    }
     const auto here = core_.store().find(*ask.mount);
     // A cached copy may be of a private image of another registry; what was pushed is not.
     if (!here || !(here->pushed || here->home)) return open_upload(ask, asker, std::move(answer));
@@ -88,7 +95,7 @@ void Service::open_upload(const r::StartUpload& ask, const Asker& asker, OnAnswe
                 uploads_.remove(id);
                 return say(answer, refusal(file.error(), r::ErrorCode::blob_upload_unknown));
             }
-            upload_files_[id] = {*file, asker.since, asker.user};
+            upload_files_[id] = {*file, asker.since, asker.user, asker.restricted};
             const std::string text = text_of(id, ask.name.repository);
             if (!ask.digest) return say(answer, r::upload_started(ask.name, text));
             r::PutUpload put;
@@ -212,6 +219,17 @@ void Service::commit_upload(const Name& name, const r::UploadId& id, const Diges
     if (!begun) {
         return say(answer, write_refused(name, text_of(id, name.repository), begun.error()));
     }
+    if (!upload_files_[id].restricted) return keep_upload(name, id, digest, asker, std::move(answer));
+    marks_.leave(PrivateMarks::kPushed, {digest}, [=, this](const Status& marked) {
+        if (marked && upload_files_.contains(id)) return keep_upload(name, id, digest, asker, answer);
+        drop_upload(id);
+        const Error why = marked ? Error{Errc::not_found, 0, "the upload has ended; start again"} : marked.error();
+        say(answer, refusal(why, r::ErrorCode::blob_upload_unknown));
+    });
+}
+
+void Service::keep_upload(const Name& name, const r::UploadId& id, const Digest& digest, const Asker& asker,
+                          OnAnswer answer) {
     core_.store().commit_upload(
         upload_files_[id].file, digest, true, store::Durability::home,
         [this, name, id, digest, asker, answer = std::move(answer)](Result<store::BlobInfo> info) {
@@ -234,6 +252,7 @@ void Service::commit_upload(const Name& name, const r::UploadId& id, const Diges
 void Service::finish_push(const Name& name, const Digest& digest, std::uint64_t size, const Asker& asker,
                           OnAnswer answer) {
     core_.on_pushed(digest, size, asker.client);
+    pushed_to_.put(digest, name.repository);
     const repo::BlobLinkValue link{size, repo::BlobLinkValue::Origin::pushed, {}};
     core_.write_rows(name.repository, {{repo::blob_key(digest), link.encode()}},
                      [this, name, digest, size, asker, answer = std::move(answer)](Status written) {
