@@ -57,6 +57,8 @@ transport::RdmaTransport::Options Node::rdma_options(const config::Rdma& rdma) {
     options.engine.links.depth = static_cast<std::uint16_t>(rdma.depth);
     options.engine.links.slots_per_peer = rdma.slots_per_peer;
     options.engine.links.segment = rdma.segment;
+    // TCP has the rest of the time that the transfer core gives a silent peer.
+    options.engine.links.silence_max = transfer::Options{}.drop_after * 3 / 4;
     return options;
 }
 

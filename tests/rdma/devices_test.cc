@@ -108,6 +108,79 @@ TEST_CASE("writes in flight when their requests were given up never land in slot
     MESSAGE("late completions: ", late);
 }
 
+TEST_CASE("writes that land after their requests timed out find slots that nobody else was given") {
+    // The connection lives on here, so the device does write them. All other slots hold another peer's chunks by then.
+    RealWorld world([](Engine::Options& options) {
+        options.links.request_timeout = options.links.request_timeout_max = 30ms;
+        options.links.cancel_grace = 10min;
+        options.landing_slots = 32;
+    });
+    const Bytes late = pattern(kBigChunk);
+    const Bytes poison(4096, std::byte{0x5a});
+    world.b.file = std::make_shared<MemoryFile>(late);
+    world.b.reads_held = true;
+    world.connect();
+    RealNode other(3);
+    other.file = std::make_shared<MemoryFile>(poison);
+    // Time stands still for the asker, unless the story moves it.
+    const auto run = [&](RealNode& peer, const std::function<bool()>& done) {
+        for (const Instant end = world.clock.now() + 60s; !done() && world.clock.now() < end;) {
+            peer.now = world.clock.now();
+            (void)peer.step();
+            (void)world.a.step();
+        }
+        REQUIRE(done());
+    };
+    for (RequestId i = 1; i <= 8; ++i) world.a.engine->fetch(world.a.now, world.a.order(world.b, i, sink()));
+    run(world.b, [&] { return world.b.asked.size() == 8; });
+    world.a.now = world.a.now + 1s;
+    world.a.engine->on_deadline(world.a.now);
+    REQUIRE(world.a.counters.timeouts == 8);
+
+    world.a.engine->connect(world.a.now, other.id, other.address);
+    run(other, [&] { return world.a.ups == 2; });
+    const auto keeper = std::make_shared<CollectingSink>(true);
+    for (RequestId i = 101; i <= 132; ++i) {
+        world.a.engine->fetch(world.a.now, world.a.order(other, i, keeper, poison.size()));
+    }
+    run(other, [&] { return keeper->calls() >= 24 && world.a.counters.slots_free == 0; });
+    CHECK(keeper->calls() == 24);
+
+    world.b.reads_held = false;  // it writes before it sees the cancels
+    run(world.b, [&] { return world.a.counters.late_ends == 8; });
+    world.a.engine->drop(world.a.now, other.id, "it has done its part");
+    const auto memory = world.a.engine->landing_memory();
+    std::size_t poisoned = 0, written_late = 0;
+    for (std::size_t slot = 0; slot < memory.size(); slot += kChunkSizeMax) {
+        poisoned += std::ranges::equal(memory.subspan(slot, poison.size()), poison) ? 1 : 0;
+        written_late += std::ranges::equal(memory.subspan(slot, late.size()), late) ? 1 : 0;
+    }
+    CHECK(poisoned == 24);
+    CHECK(written_late == 8);
+}
+
+TEST_CASE("several addresses where nobody answers hold up a node no longer than one") {
+    // Soft iWARP connects inside the call: half a second for each of them, one after the other.
+    RealWorld world;
+    const std::string network = device_address().substr(0, device_address().rfind('.') + 1);
+    world.a.now = world.clock.now();
+    for (unsigned n = 91; n <= 94; ++n) {
+        world.a.engine->connect(world.a.now, node(n), {network + std::to_string(n), 9999});
+    }
+    Duration held{};
+    for (const Instant end = world.clock.now() + 20s; world.a.downs < 4 && world.clock.now() < end;) {
+        const Instant before = world.a.now = world.clock.now();
+        (void)world.a.step();
+        world.a.engine->on_deadline(world.a.now);
+        if (const Duration took = world.clock.now() - before; took > 400ms) held += took;
+    }
+    CHECK(world.a.counters.connects_failed == 4);
+    CHECK(held < 1500ms);
+    REQUIRE(world.until([&] { return world.a.engine->links() == 0; }, 30s));
+    std::this_thread::sleep_for(2s);  // the pause
+    world.connect();
+}
+
 /// What the kernel counts: protection domains, queues, regions, ids.
 std::string rdma_resources() {
     std::string text;

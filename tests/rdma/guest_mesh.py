@@ -3,6 +3,8 @@
 FR_RDMA_ADDR is an address of the device, FR_RDMA_DEV its name, FR_RDMA_NET its network interface. Gossip, HTTP
 and chunks over TCP are on loopback, so that the device can fail alone.
 """
+import contextlib
+import ctypes
 import http.client
 import json
 import os
@@ -166,9 +168,8 @@ def test_a_chunk_is_read_once_for_all_who_ask():
         equal((reads("read"), reads("hit")), (read, hits + read - before), "and sent from memory to the second one")
 
 
-def failures(node):
-    return sum(metric(node, f'fastreg_rdma_failures_total{{reason="{reason}"}}')
-               for reason in ("connect", "link", "timeout", "protocol", "stall", "peer"))
+def failures(node, *reasons):
+    return sum(metric(node, f'fastreg_rdma_failures_total{{reason="{reason}"}}') for reason in reasons)
 
 
 def lines_of(node, event):
@@ -180,9 +181,10 @@ def lost_links(node):
     return [line for line in lines_of(node, "rdma.link_failed") if "was_up=true" in line]
 
 
-def one_failure(node):
-    """It is counted, and one line says what became of the link."""
-    until(lambda: failures(node) > 0, "what failed is counted", 10)
+def one_failure(node, *reasons):
+    """It is counted for one of these reasons, and one line says what became of the link."""
+    until(lambda: failures(node, *reasons) > 0, f"it is counted as one of {reasons}", 10)
+    equal(failures(node, "protocol", "device"), 0, "and not as a lie, or a fault of this machine")
     lines = lost_links(node)
     equal(len(lines), 1, f"one line says what became of the link: {lines}")
     print(f"NOTE {DEV} {lines[0][lines[0].index('why='):]}", flush=True)
@@ -229,7 +231,7 @@ def test_a_peer_killed_in_mid_chunk():
         pull.finish(data, "a pull whose source was killed")
         check(pull.stall < STALL, f"no stall: {pull.stall:.1f} s")
         print(f"NOTE {DEV} a source killed: at most {pull.stall:.1f} s without a byte", flush=True)
-        one_failure(mesh[3])
+        one_failure(mesh[3], "link", "peer", "stall")  # whichever of its connections is missed first
         until(lambda: any("state=dead" in line for line in lines_of(mesh[3], "member.changed")), "one line says so", 20)
         quiet(mesh[3])
         mesh.restart(mesh[1], *AT_PORT)  # a connection of its earlier life must not stand in the way
@@ -247,7 +249,7 @@ def test_a_peer_that_is_stopped():
             pull.finish(data, "a pull one of whose sources stopped")
             check(pull.stall < STALL, f"no stall: {pull.stall:.1f} s")
             print(f"NOTE {DEV} a source stopped: at most {pull.stall:.1f} s without a byte", flush=True)
-            one_failure(mesh[3])
+            one_failure(mesh[3], "stall", "link")  # whichever is missed first: a byte, or the end of a cancelled one
             quiet(mesh[3])
         finally:
             mesh[1].process.send_signal(signal.SIGCONT)
@@ -274,11 +276,41 @@ def test_a_peer_that_is_stopped_while_three_pull():
             # Whoever waited for none of its chunks at that moment lost nothing, and says nothing.
             waited = until(lambda: [mesh[n] for n in (3, 4, 5) if lost_links(mesh[n])], "somebody waited for it", 10)
             for node in waited:
-                one_failure(node)
+                one_failure(node, "stall", "link")
             for n in (3, 4, 5):
                 quiet(mesh[n])
         finally:
             mesh[1].process.send_signal(signal.SIGCONT)
+
+
+@contextlib.contextmanager
+def thread_held(node, name):
+    """One thread of a node stands still, as under a debugger."""
+    seize, interrupt, detach, all_threads = 0x4206, 0x4207, 17, 0x40000000
+    tasks = f"/proc/{node.process.pid}/task"
+    [thread] = [int(one) for one in os.listdir(tasks) if open(f"{tasks}/{one}/comm").read().strip() == name]
+    ptrace = ctypes.CDLL(None).ptrace
+    equal([ptrace(request, thread, None, None) for request in (seize, interrupt)], [0, 0], "ptrace")
+    os.waitpid(thread, all_threads)
+    try:
+        yield
+    finally:
+        ptrace(detach, thread, None, None)
+
+
+def test_rdma_falls_silent_and_tcp_does_not():
+    """As with a wrong MTU or a firewall on the fabric: no event, and no byte. The only source goes on by TCP."""
+    with Mesh(2, *RDMA) as mesh:
+        data = os.urandom(48 * MIB)
+        pull = Pull(mesh[2], mesh[1].push_blob("a/b", data))
+        until(lambda: metric(mesh[1], CHUNKS_OUT) > 8, "the pull is under way, by RDMA")
+        with thread_held(mesh[1], "rdma"):
+            pull.finish(data, "a pull whose only source fell silent by RDMA")
+            print(f"NOTE {DEV} RDMA alone silent: at most {pull.stall:.1f} s without a byte", flush=True)
+            check(pull.stall < STALL, f"no stall: {pull.stall:.1f} s")
+            one_failure(mesh[2], "stall")
+        quiet(mesh[2])
+        by_rdma_again(mesh[1], mesh[2])
 
 
 def test_nothing_but_the_flag():
@@ -538,7 +570,8 @@ def test_the_link_goes_down():
             pull.finish(data, "a pull over a link that went down")
             check(pull.stall < STALL, f"no stall: {pull.stall:.1f} s")
             print(f"NOTE {DEV} its link down: at most {pull.stall:.1f} s without a byte", flush=True)
-            check(failures(mesh[2]) > 0, "it is counted")
+            # Soft-iWARP ends its connections before it tells of the port.
+            check(failures(mesh[2], "device", "link") > 0, "it is counted")
             equal(len(lines_of(mesh[2], "rdma.link_failed")), 1, "one line says so")
         finally:
             sh("ip", "link", "set", NET, "up")

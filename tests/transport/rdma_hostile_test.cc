@@ -121,7 +121,9 @@ TEST_CASE("an answer to a greeting by another node, cluster, key or program make
     CHECK(world.victim.ups == (why.empty() ? 1 : 0));
     CHECK(world.victim.downs == (why.empty() ? 0 : 1));
     CHECK(world.victim.why.find(why) != std::string::npos);
-    CHECK(world.victim.counters.connects_failed == (why.empty() ? 0 : 1));
+    const Counters& counted = world.victim.counters;
+    const bool lied = world.victim.why.starts_with("the peer broke the protocol");
+    CHECK((lied ? counted.protocol_errors : counted.connects_failed) == (why.empty() ? 0 : 1));
 }
 
 TEST_CASE("a greeting that was recorded opens no more than a connection") {
@@ -273,6 +275,7 @@ TEST_CASE("a proven peer that breaks the protocol loses its connection, and noth
     world.pass(3s);
     CHECK(world.victim.engine->links() == 0);
     CHECK(world.victim.counters.protocol_errors == 1);
+    CHECK(world.victim.counters.links_broken == 0);  // one failure has one reason
     world.victim.reads_held = false;
     world.pump();
     CHECK(world.victim.counters.sources_in_use == 0);

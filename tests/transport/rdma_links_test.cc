@@ -145,6 +145,8 @@ TEST_CASE("a device that is removed takes its links along, and nothing else") {
     world.pump();
     CHECK(world.a.done[1] == FetchEnd::link_lost);
     CHECK(world.a.why == "the RDMA device was removed");
+    CHECK(world.a.counters.devices_lost == 1);
+    CHECK(world.a.counters.links_broken == 0);
     world.pass(3s);
     CHECK(world.a.engine->links() == 0);
     world.a.engine->connect(world.a.now, world.b.id, world.b.address);

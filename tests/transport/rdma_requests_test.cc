@@ -66,6 +66,39 @@ TEST_CASE("chunks leave no faster than the node may send") {
     CHECK(world.a.downs == 0);
 }
 
+TEST_CASE("chunks that a client waits for pass the others wherever they wait, and keep their own order") {
+    // They left the asker last one first, and waited behind all others where they were sent.
+    const auto pacer = std::make_shared<Pacer>();
+    pacer->set_rate(4 * kBigChunk);
+    std::size_t slots_per_peer = 8;
+    std::size_t source_slots = 8;
+    SUBCASE("for a landing slot") { slots_per_peer = 1; }
+    SUBCASE("for a source slot") { source_slots = 2; }
+    SUBCASE("for their turn under a limit") {}
+    Pair world([&](Engine::Options& options) {
+        options.landing_slots = 32;
+        options.source_slots = source_slots;
+        options.links.slots_per_peer = slots_per_peer;
+        if (slots_per_peer > 1 && source_slots > 2) options.links.sending = pacer;
+    });
+    std::vector<RequestId> order;
+    world.b.on_served_too = [&] {
+        for (const auto& [request, served] : world.b.served) {
+            if (std::ranges::count(order, request) == 0) order.push_back(request);
+        }
+    };
+    for (RequestId i = 1; i <= 7; ++i) {
+        FetchOrder one = world.a.order(world.b, i, sink());
+        if (source_slots == 2) one.digest = digest_of(HashAlg::sha256, as_bytes(std::to_string(i)));
+        one.urgent = i >= 6;
+        world.a.engine->fetch(world.a.now, one);
+    }
+    world.pump();
+    world.pass(2s);
+    CHECK(order == (source_slots == 2 ? std::vector<RequestId>{1, 2, 6, 7, 3, 4, 5}
+                                      : std::vector<RequestId>{1, 6, 7, 2, 3, 4, 5}));
+}
+
 TEST_CASE("an empty chunk and a short last one land as they are") {
     // A zero-byte layer is legal, and the last chunk is rarely whole.
     Pair world;
@@ -214,6 +247,23 @@ TEST_CASE("a write in flight when its request timed out never lands in a slot th
     CHECK(world.fabric.landed() == landed);
     CHECK(world.fabric.too_late() >= 12);  // they were in flight, and found no queue pair
     for (const auto& [request, got] : sinks) CHECK(got->calls() == 0);
+}
+
+TEST_CASE("a fabric that falls silent is given up before the peer is") {
+    // The transfer core dropped the peer, with its sound link by TCP: four seconds without a byte from an only source.
+    Pair world([](Engine::Options& options) { options.links.silence_max = 1500ms; });
+    world.a.engine->fetch(world.a.now, world.a.order(world.b, 1, sink()));
+    world.pass(10s);
+    REQUIRE(world.a.downs == 0);  // nothing was due
+    world.fabric.hold(&world.b.verbs, true);
+    world.a.engine->fetch(world.a.now, world.a.order(world.b, 2, sink()));
+    world.pass(1400ms);
+    CHECK(world.a.downs == 0);
+    world.pass(400ms);
+    CHECK(world.a.done[2] == FetchEnd::link_lost);  // and so it is asked by TCP
+    CHECK(world.a.counters.stalls == 1);
+    CHECK(world.a.counters.links_broken == 0);
+    CHECK_FALSE(world.a.orderly);
 }
 
 TEST_CASE("a queue pair that its device does not let go keeps its slots") {

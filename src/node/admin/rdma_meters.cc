@@ -39,6 +39,7 @@ RdmaMeters::RdmaMeters(Metrics& m)
     grown(kChunks, "", R"(direction="out")", &Counters::chunks_out);
     grown(kFailures, "", R"(reason="connect")", &Counters::connects_failed);
     grown(kFailures, "", R"(reason="link")", &Counters::links_broken);
+    grown(kFailures, "", R"(reason="device")", &Counters::devices_lost);
     grown(kFailures, "", R"(reason="timeout")", &Counters::timeouts);
     grown(kFailures, "", R"(reason="protocol")", &Counters::protocol_errors);
     grown("fastreg_rdma_greetings_refused_total", "Connect requests of strangers that were turned away", "",
@@ -74,7 +75,7 @@ void RdmaMeters::update(const Counters* counters, bool up, const transport::Rout
     up_.set(up ? 1 : 0);
     raise(fallbacks_, routed.fallbacks);
     raise(slotless_, routed.slotless);
-    raise(stalls_, routed.stalls);
+    raise(stalls_, routed.stalls + (counters != nullptr ? counters->stalls.load() : 0));
     raise(lost_, routed.lost);
     for (std::size_t i = 0; i < by_tcp_.size(); ++i) raise(*by_tcp_[i], routed.by_tcp[i]);
     if (counters == nullptr) return;

@@ -14,6 +14,8 @@ struct Counters {
     Number protocol_errors{0};   // links closed for what a peer said
     Number connects_failed{0};
     Number links_broken{0};      // that had been up
+    Number stalls{0};            // links that were ended for their silence
+    Number devices_lost{0};      // links that ended with their device, or its port
     Number greetings_refused{0}; // of strangers: turned away, or never proven
     Number works_broken{0};      // sends and writes that were posted, and did not end well
     Number late_ends{0};         // of requests that were given up before: the slot waited for them

@@ -484,6 +484,7 @@ void Engine::write(Instant now, const Serving& serving, SourcePool::Slot slot) {
 }
 
 void Engine::begin_waiting_serves(Instant now) {
+    std::stable_partition(slotless_.begin(), slotless_.end(), [](const Serving& s) { return s.order.urgent; });
     // A link that breaks on the way takes those of its own out.
     for (std::size_t left = slotless_.size(); left > 0 && !slotless_.empty() && sources_->in_use() < sources_->count();
          --left) {

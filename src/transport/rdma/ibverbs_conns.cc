@@ -24,6 +24,8 @@ constexpr std::uint8_t kReceiverNotReadyTries = 3;
 constexpr std::uint8_t kTries = 7;
 /// Of a TCP connect on the fabric.
 constexpr long kIwarpConnectMs = 500;
+/// After one that held the thread for so long no other one is begun: links that are up have their turn.
+constexpr Duration kIwarpPause = 2s;
 constexpr int kAlarmSignal = SIGUSR2;  // used for nothing else
 
 /// Soft iWARP makes its TCP connection inside the call (siw_connect of Linux 6.1), and where nobody answers that holds
@@ -249,12 +251,16 @@ Status IbVerbs::connect(ConnId id, ByteView private_data) {
     rdma_conn_param param = impl_->parameters(conn, private_data);
     std::optional<Alarm> alarm;
     const bool iwarp = impl_->devices[conn.device].layer == LinkLayer::iwarp;
+    if (iwarp && monotonic_now() < impl_->connects_from) {
+        return fail(Errc::busy, "not tried: connecting to another peer has just held up the RDMA device");
+    }
     if (iwarp) alarm.emplace(kIwarpConnectMs);
     if (rdma_connect(conn.cm.get(), &param) == 0) {
         conn.connecting = iwarp;
         return {};
     }
     if (errno == EINTR) {
+        impl_->connects_from = monotonic_now() + kIwarpPause;
         return fail(Errc::timeout, "no answer within " + std::to_string(kIwarpConnectMs) + " ms");
     }
     return verbs_failed("connecting by RDMA");

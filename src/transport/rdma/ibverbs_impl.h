@@ -133,6 +133,7 @@ struct IbVerbs::Impl {
     std::function<void(DeviceIndex)> on_released;
     bool none_left = false;       // of the devices
     RareLine new_device;
+    Instant connects_from{};  // over iWARP
     RareLine queue_kept;
 
     ~Impl();

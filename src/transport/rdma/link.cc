@@ -117,17 +117,32 @@ void Link::on_send(Instant now, const Completion& completion) {
 }
 
 void Link::close(Instant now, std::string why, bool orderly) {
+    Counters::Number& reason =
+        why.starts_with("the peer broke the protocol") ? context_.counters.protocol_errors : failed_as();
+    begin_closing(now, std::move(why), orderly ? nullptr : &reason);
+}
+
+void Link::close_as(Instant now, std::string why, Counters::Number& counted_as) {
+    begin_closing(now, std::move(why), &counted_as);
+}
+
+void Link::begin_closing(Instant now, std::string why, Counters::Number* counted_as) {
     if (state_ == State::closing || state_ == State::gone) return;
-    orderly_ = orderly;
+    orderly_ = counted_as == nullptr;
     state_ = State::closing;
     since_ = now;
     why_ = std::move(why);
-    if (why_.starts_with("the peer broke the protocol")) ++context_.counters.protocol_errors;
-    if (!orderly_) ++failed_as();
+    if (counted_as != nullptr) ++*counted_as;
     context_.verbs.to_error(conn_);
     context_.verbs.disconnect(conn_);
     on_closing(now);
     if (!has_queue_) destroy_queue(now);
+}
+
+void Link::lose_device(Instant now, const CmEvent& event) {
+    const bool down = event.type == CmEvent::Type::port_down;
+    close_as(now, down ? "the port of the RDMA device is down" : "the RDMA device was removed",
+             context_.counters.devices_lost);
 }
 
 void Link::destroy_queue(Instant now) {

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <deque>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "base/hash.h"
@@ -34,6 +35,8 @@ struct LinkOptions {
     Duration connect_timeout = 3s;   // the kernel's own is 65 s
     Duration request_timeout = 5s;   // or 20 times what is usual here, at most request_timeout_max
     Duration request_timeout_max = 30s;
+    /// A peer that owes chunks, and of which the owner was told no sign of life for so long, is asked by TCP.
+    std::optional<Duration> silence_max;
     Duration cancel_grace = 2s;      // a cancelled request whose end does not come ends the connection
     Duration drain_max = 2s;         // of a queue pair in error
     Duration send_timeout = 30s;     // what was posted and does not complete ends the connection
@@ -115,6 +118,10 @@ class Link {
     /// Whether it was posted; a failure closes the link. The caller has seen that there is room.
     bool post(Instant now, const wire::RdmaMessage& message, std::uint64_t work);
     bool post_chunk(Instant now, const ChunkWrite& write, const wire::RdmaMessage& done, std::uint64_t work);
+    /// close(), for a reason that has a counter of its own.
+    void close_as(Instant now, std::string why, Counters::Number& counted_as);
+    /// Its port went down, or its device was removed.
+    void lose_device(Instant now, const CmEvent& event);
     void set_up(Instant now);
     void set_queue_made();
 
@@ -135,6 +142,8 @@ class Link {
     void on_completion(Instant now, const Completion& completion);
     void on_receive(Instant now, std::uint32_t index, std::uint32_t bytes);
     void on_send(Instant now, const Completion& completion);
+    /// No counter: nothing went wrong.
+    void begin_closing(Instant now, std::string why, Counters::Number* counted_as);
     void destroy_queue(Instant now);
 
     bool has_queue_ = false;

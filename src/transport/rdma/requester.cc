@@ -41,8 +41,8 @@ void Requester::on_cm(Instant now, const CmEvent& event) {
         case Type::failed: return close(now, event.why);
         case Type::disconnected:
             return close(now, event.why, may_end(now));
-        case Type::port_down: return close(now, "the port of the RDMA device is down");
-        case Type::device_removed: return close(now, "the RDMA device was removed");
+        case Type::port_down:
+        case Type::device_removed: return lose_device(now, event);
         case Type::connect_request: return;
     }
 }
@@ -99,11 +99,9 @@ void Requester::on_established(Instant now, const CmEvent& event) {
 void Requester::fetch(Instant now, FetchOrder order) {
     FR_ASSERT(state_ == State::up);
     last_used_ = now;
-    if (order.urgent) {
-        waiting_.push_front(std::move(order));
-    } else {
-        waiting_.push_back(std::move(order));
-    }
+    // A client waits for the urgent ones, and for the first of them first.
+    const auto place = order.urgent ? std::ranges::find(waiting_, false, &FetchOrder::urgent) : waiting_.end();
+    waiting_.insert(place, std::move(order));
     send_requests(now);
 }
 
@@ -146,6 +144,7 @@ void Requester::send_request(Instant now, FetchOrder order, Grant grant) {
     request.blob_size = order.blob_size;
     request.chunk = order.chunk;
     request.urgent = order.urgent;
+    if (!owes()) alive_ = now;
     Open& open = open_[order.request];
     open.grant = std::move(grant);
     open.digest = order.digest;
@@ -175,6 +174,15 @@ Instant Requester::late_at(const Open& open) const {
 
 Instant Requester::at_work_until(Instant sent) const {
     return std::max(heard_, sent) + std::max(widest_gap_ * kGapTimes, Duration(kGapLeast));
+}
+
+bool Requester::owes() const {
+    return std::ranges::any_of(open_, [](const auto& entry) { return !entry.second.told; });
+}
+
+Instant Requester::silent_at() const {
+    const std::optional<Duration>& most = context_.options.silence_max;
+    return most && owes() ? std::max(alive_, heard_) + *most : Instant::never();
 }
 
 void Requester::note_pace(Instant now, const Open& open, std::uint64_t bytes) {
@@ -292,9 +300,14 @@ void Requester::on_deadline(Instant now) {
         alive_tick_ = Instant::never();
         for (const auto& [request, open] : open_) {
             if (open.told || now >= late_at(open)) continue;
+            alive_ = now;
             alive_tick_ = now + kPausedTick;
             owner_.on_paused(*this, request);
         }
+    }
+    if (now >= silent_at()) {
+        const std::string took = std::to_string(millis_of(now - std::max(alive_, heard_)));
+        return close_as(now, "no chunk came for " + took + " ms after it was due", context_.counters.stalls);
     }
     if (!in_use() && now >= last_used_ + context_.options.idle) close(now, "idle", true);
 }
@@ -304,7 +317,7 @@ Instant Requester::next_deadline() const {
     if (state_ != State::up) return next;
     for (const auto& [request, open] : open_) next = std::min(next, end_due(open));
     if (!in_use()) next = std::min(next, last_used_ + context_.options.idle);
-    return std::min({next, waiting_tick_, alive_tick_});
+    return std::min({next, waiting_tick_, alive_tick_, silent_at()});
 }
 
 void Requester::on_closing(Instant) {

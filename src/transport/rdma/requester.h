@@ -69,6 +69,10 @@ class Requester final : public Link {
     void on_nack(Instant now, const wire::RdmaNack& nack);
     void send_requests(Instant now);
     void send_request(Instant now, FetchOrder order, Grant grant);
+    /// The peer, a chunk that somebody waits for.
+    [[nodiscard]] bool owes() const;
+    /// When the link is ended for its silence.
+    [[nodiscard]] Instant silent_at() const;
     void note_pace(Instant now, const Open& open, std::uint64_t bytes);
     void begin_cancel(Instant now, RequestId request, Open& open);
     void tell(RequestId request, Open& open, FetchEnd end, Block block = {});
@@ -91,6 +95,7 @@ class Requester final : public Link {
     bool starved_ = false;                     // the peer would take more, and no slot is free
     Instant waiting_tick_ = Instant::never();  // of those in waiting_
     Instant alive_tick_ = Instant::never();    // of those that the peer works at
+    Instant alive_;  // the peer began to owe a chunk, or the owner was last told that one may still be on its way
     Instant heard_;              // the last end of a request
     Duration usual_{};           // from request to end, smoothed
     Duration widest_gap_{};      // without an end while chunks were due: the widest, forgotten over some ends

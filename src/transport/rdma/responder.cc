@@ -39,8 +39,8 @@ void Responder::on_cm(Instant now, const CmEvent& event) {
         case Type::disconnected: return close(now, event.why, may_end(now));  // the asker's idle links end so
         case Type::rejected:
         case Type::failed: return close(now, event.why);
-        case Type::port_down: return close(now, "the port of the RDMA device is down");
-        case Type::device_removed: return close(now, "the RDMA device was removed");
+        case Type::port_down:
+        case Type::device_removed: return lose_device(now, event);
         case Type::address_resolved:
         case Type::route_resolved:
         case Type::connect_request: return;
@@ -120,7 +120,8 @@ void Responder::write(Instant now, RequestId request, std::size_t source_slot) {
     writing_[work] = {request, source_slot};
     last_used_ = now;
     queue(now, {wire::RdmaDone{request, asked.generation, static_cast<std::uint32_t>(bytes)},
-                ChunkWrite{source_slot, bytes, asked.address, asked.key, segment_, signal_writes_}, work});
+                ChunkWrite{source_slot, bytes, asked.address, asked.key, segment_, signal_writes_}, work,
+                asked.urgent});
 }
 
 void Responder::refuse(Instant now, RequestId request, wire::RdmaNack::Why why, bool whole,
@@ -136,7 +137,8 @@ void Responder::refuse(Instant now, RequestId request, wire::RdmaNack::Why why, 
 void Responder::queue(Instant now, Waiting waiting) {
     // A request and its cancel each have one end: more of them means that the peer takes none.
     if (waiting_.size() > 4 * depth_ + 16) return close(now, "the peer broke the protocol: it takes no answers");
-    waiting_.push_back(std::move(waiting));
+    const auto place = waiting.urgent ? std::ranges::find(waiting_, false, &Waiting::urgent) : waiting_.end();
+    waiting_.insert(place, std::move(waiting));
     flush(now);
 }
 

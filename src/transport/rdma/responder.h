@@ -57,6 +57,7 @@ class Responder final : public Link {
         wire::RdmaMessage end;  // a DONE, behind its chunk, or a NACK
         std::optional<ChunkWrite> chunk;
         std::uint64_t work = 0;
+        bool urgent = false;  // a client waits for its chunk: it passes the others
     };
 
     void on_message(Instant now, const wire::RdmaMessage& message) override;
