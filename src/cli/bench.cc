@@ -27,7 +27,8 @@ struct Plan {
     double seconds = 1;
     std::string peer_id;
     std::string peer_name;
-    bool rdma_there = false;
+    std::string tcp_address;  // of the peer
+    std::string rdma_address;
 };
 
 /// One row: what a chunk size and a depth gave on each road; null where it was not measured.
@@ -91,7 +92,8 @@ Status find_peer(const Json& peers, const std::string& wanted, Plan& plan) {
         ++found;
         plan.peer_id = id;
         plan.peer_name = text_at(peer, {"name"});
-        plan.rdma_there = !text_at(peer, {"rdma_addr"}).empty();
+        plan.tcp_address = text_at(peer, {"transfer_addr"});
+        plan.rdma_address = text_at(peer, {"rdma_addr"});
     }
     if (found == 1) return {};
     return fail(Errc::not_found,
@@ -180,7 +182,21 @@ Json as_json(const std::vector<Row>& rows, const Plan& plan) {
                         {"rdma", row.rdma},
                         {"ratio", ratio > 0 ? Json(ratio) : Json()}});
     }
-    return {{"peer", {{"node_id", plan.peer_id}, {"name", plan.peer_name}}}, {"rows", std::move(list)}};
+    const Json peer = {{"node_id", plan.peer_id},
+                       {"name", plan.peer_name},
+                       {"transfer_addr", plan.tcp_address},
+                       {"rdma_addr", plan.rdma_address}};
+    return {{"peer", peer}, {"rows", std::move(list)}};
+}
+
+/// On most clusters the default route is the management network, and RDMA has a faster one.
+void tell_of_two_networks(const std::vector<Row>& rows, const Plan& plan, const Console& console) {
+    const auto host_of = [](const std::string& address) { return safe(address.substr(0, address.rfind(':'))); };
+    const bool compared = std::ranges::any_of(rows, [](const Row& row) { return ratio_of(row) > 0; });
+    if (!compared || host_of(plan.tcp_address) == host_of(plan.rdma_address)) return;
+    console.out << "TCP went to " << host_of(plan.tcp_address) << " and RDMA to " << host_of(plan.rdma_address)
+                << ": RATIO may compare two networks. For one, give the peer --transfer-advertise-addr "
+                << host_of(plan.rdma_address) << ".\n";
 }
 
 }  // namespace
@@ -202,7 +218,7 @@ Exit bench_peer(const Invocation& invocation, const AdminClient& node, const Con
             return flag_at(peer, {"self"}) && !text_at(peer, {"rdma_addr"}).empty();
         });
         plan.roads = {"tcp"};
-        if (rdma_here && plan.rdma_there) plan.roads.emplace_back("rdma");
+        if (rdma_here && !plan.rdma_address.empty()) plan.roads.emplace_back("rdma");
     }
     std::vector<Row> rows;
     Answer broken;
@@ -243,6 +259,7 @@ Exit bench_peer(const Invocation& invocation, const AdminClient& node, const Con
         console.out << plan.peer_name << " (" << plan.peer_id.substr(0, 8) << "), " << plan.seconds
                     << " s a measurement\n";
         print_table(rows, console);
+        tell_of_two_networks(rows, plan, console);
     }
     if (broken.ok() && too_deep.ok()) return Exit::done;
     (void)refuse(broken.ok() ? too_deep : broken, console);

@@ -22,7 +22,8 @@ std::string peers_of(const std::string& rdma_here, const std::string& rdma_there
          {"state", "alive"},
          {"self", true},
          {"rdma_addr", rdma_here}},
-        {{"node_id", kIdA}, {"name", "web-2"}, {"state", "alive"}, {"self", false}, {"rdma_addr", rdma_there}},
+        {{"node_id", kIdA}, {"name", "web-2"}, {"state", "alive"}, {"self", false}, {"rdma_addr", rdma_there},
+         {"transfer_addr", "10.0.0.2:7947"}},
         {{"node_id", "ffee000000000000000000000000000f"}, {"name", "twin"}, {"state", "alive"}, {"self", false}},
         {{"node_id", "11ee000000000000000000000000000f"}, {"name", "twin"}, {"state", "alive"}, {"self", false}},
         {{"node_id", "22ee000000000000000000000000000f"}, {"name", "gone"}, {"state", "dead"}, {"self", false}}}
@@ -68,6 +69,16 @@ TEST_CASE("tcp and rdma are measured in turn, and the table has their ratio") {
     const std::string question = R"("chunk_bytes":65536,"depth":1,"seconds":0.5})";
     CHECK(fake.asked() == "GET /v1/peers\nPOST /v1/bench {\"peer\":\"" + kIdA + "\",\"transport\":\"tcp\"," + question +
                               "\nPOST /v1/bench {\"peer\":\"" + kIdA + "\",\"transport\":\"rdma\"," + question + "\n");
+}
+
+TEST_CASE("a ratio of two networks is said to be one") {
+    // TCP takes the default route, which on a GPU cluster is the management network.
+    for (const std::string host : {"10.0.0.2", "10.9.0.2"}) {
+        const FakeNode fake(Script{{"GET /v1/peers", {json_reply(200, peers_of("10.0.0.1:9999", host + ":9999"))}},
+                                   {"POST /v1/bench", {cell(104'857'600, 400, 1.5)}}});
+        const Ran ran = bench(fake, {"--size", "64KiB", "--depth", "1", "web-2"});
+        CHECK(ran.says("TCP went to 10.0.0.2 and RDMA to " + host) == (host != "10.0.0.2"));
+    }
 }
 
 TEST_CASE("without RDMA at both ends tcp alone is measured, over the whole grid") {

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cstdlib>
 #include <filesystem>
 #include <fstream>
 #include <nlohmann/json.hpp>
@@ -76,34 +77,6 @@ Finding judge_docker(const std::optional<std::string>& text, const Endpoint& htt
     return found;
 }
 
-Finding judge_texts(std::string what,
-                    const std::string& place,
-                    const std::string& example,
-                    const std::vector<std::string>& texts,
-                    const Endpoint& http) {
-    const bool named = std::ranges::any_of(texts, [&](const std::string& text) { return names_node(text, http); });
-    if (named) return {Verdict::ok, std::move(what), place + " names this node", ""};
-    return {Verdict::ok,
-            std::move(what),
-            "absent: " + (texts.empty() ? "nothing in " + place : place + " does not name this node"),
-            "to pull from it: " + example};
-}
-
-constexpr const char* kCertsFolder = "/etc/containerd/certs.d";
-
-Finding judge_containerd(const ClientFiles& files, const Endpoint& http) {
-    const std::string place = files.config_path.empty() ? kCertsFolder : files.config_path;
-    Finding found =
-        judge_texts("containerd", place, "configs/clients/containerd-hosts.toml", files.containerd, http);
-    if (files.config_path.empty() && !found.seen.starts_with("absent")) {
-        found.verdict = Verdict::warn;
-        found.seen += ", but /etc/containerd/config.toml sets no config_path: before containerd 2.2 Kubernetes does "
-                      "not look there";
-        found.advice = "set it: configs/clients/containerd-hosts.toml says where";
-    }
-    return found;
-}
-
 /// The lines of `text` that `wanted` says yes to.
 template <typename Wanted>
 std::string lines_of(const std::string& text, Wanted wanted) {
@@ -140,6 +113,78 @@ std::string config_path_in(const std::string& toml) {
     return open == std::string::npos ? "" : line.substr(open + 1, line.find(line[open], open + 1) - open - 1);
 }
 
+/// Of a registries.conf; a `location` elsewhere is the name of a registry.
+std::string mirror_tables_in(const std::string& toml) {
+    return lines_of(toml, [inside = false](std::string_view line) mutable {
+        if (line.starts_with('[')) inside = line.starts_with("[[registry.mirror]]");
+        return inside || line.starts_with("mirror");
+    });
+}
+
+/// What a client reads at one place.
+struct Settings {
+    std::string client;
+    std::string place;
+    std::string example;               // the file that makes the node a mirror
+    std::vector<std::string> texts;
+    std::vector<std::string> mirrors;  // the parts of them that name mirrors
+};
+
+Finding judge_settings(const Settings& read, const Endpoint& http) {
+    const auto names = [&](const std::string& text) { return names_node(text, http); };
+    const std::string advice = "to pull through it: configs/clients/" + read.example;
+    if (std::ranges::any_of(read.mirrors, names)) {
+        return {Verdict::ok, read.client, read.place + " names this node as a mirror", ""};
+    }
+    if (std::ranges::any_of(read.texts, names)) {
+        const std::string by_name = " names this node, but as no mirror: it is asked for what has its address in front";
+        return {Verdict::ok, read.client, read.place + by_name, advice};
+    }
+    const std::string why = read.texts.empty() ? "nothing in " + read.place : read.place + " does not name this node";
+    return {Verdict::ok, read.client, "absent: " + why, advice};
+}
+
+constexpr const char* kCertsFolder = "/etc/containerd/certs.d";
+
+Finding judge_containerd(const ClientFiles& files, const Endpoint& http) {
+    Settings read{"containerd", files.config_path.empty() ? kCertsFolder : files.config_path,
+                  "containerd-default-hosts.toml", files.containerd, {}};
+    for (const std::string& text : files.containerd) {
+        if (!names_node(text.substr(0, text.find('\n')), http)) read.mirrors.push_back(text);  // another's folder
+    }
+    Finding found = judge_settings(read, http);
+    if (files.config_path.empty() && !found.seen.starts_with("absent")) {
+        found.verdict = Verdict::warn;
+        found.seen += "; /etc/containerd/config.toml sets no config_path: before containerd 2.2 Kubernetes does not "
+                      "look there";
+        found.advice = "set it: configs/clients/containerd-hosts.toml says where";
+    }
+    return found;
+}
+
+Finding judge_podman(const ClientFiles& files, const Endpoint& http) {
+    Settings read{"podman", "containers/registries.conf(.d)", "podman-mirrors.conf", files.podman, {}};
+    for (const std::string& text : files.podman) read.mirrors.push_back(mirror_tables_in(text));
+    return judge_settings(read, http);
+}
+
+/// A user's own registries.conf takes the place of the machine's; the folders beside them add to it.
+std::vector<std::string> podman_texts(const std::string& root) {
+    std::vector<fs::path> folders{root + "/etc/containers"};
+    if (const char* home = std::getenv("HOME")) folders.emplace_back(root + home + "/.config/containers");
+    std::optional<std::string> first;
+    std::vector<std::string> texts;
+    for (const fs::path& folder : folders) {
+        if (auto text = text_of(folder / "registries.conf")) first = std::move(text);
+        for (const fs::path& file : paths_in(folder / "registries.conf.d")) {
+            if (file.extension() != ".conf") continue;
+            if (auto text = text_of(file)) texts.push_back(*std::move(text));
+        }
+    }
+    if (first) texts.insert(texts.begin(), *std::move(first));
+    return texts;
+}
+
 }  // namespace
 
 ClientFiles look_at_clients(const std::string& root) {
@@ -153,10 +198,7 @@ ClientFiles look_at_clients(const std::string& root) {
                                        text_of(folder / "hosts.toml").value_or(""));
         }
     }
-    for (const fs::path& file : paths_in(root + "/etc/containers/registries.conf.d")) {
-        if (file.extension() != ".conf") continue;
-        if (auto text = text_of(file)) files.podman.push_back(*std::move(text));
-    }
+    files.podman = podman_texts(root);
     for (const std::string place : {"/etc/rancher/k3s/registries.yaml", "/etc/rancher/rke2/registries.yaml"}) {
         if (auto text = text_of(root + place)) files.k3s[place] = *std::move(text);
     }
@@ -186,21 +228,17 @@ bool names_node(std::string_view text, const Endpoint& http) {
 std::vector<Finding> judge_clients(const ClientFiles& files, const Endpoint& http) {
     if (http.port == 0) return {};  // another one at each start: nobody can be set to use it
     std::vector<Finding> all{
-        judge_docker(files.docker, http),
-        judge_containerd(files, http),
-        judge_texts("podman",
-                    "/etc/containers/registries.conf.d",
-                    "configs/clients/podman-registries.conf",
-                    files.podman,
-                    http)};
+        judge_docker(files.docker, http), judge_containerd(files, http), judge_podman(files, http)};
     // Few machines have these: without their file nothing is said.
     for (const auto& [place, text] : files.k3s) {
-        const std::string what = place.find("rke2") == std::string::npos ? "k3s" : "RKE2";
-        all.push_back(judge_texts(what, place, "configs/clients/k3s-registries.yaml", {endpoints_in(text)}, http));
+        const std::string client = place.find("rke2") == std::string::npos ? "k3s" : "RKE2";
+        const std::vector endpoints{endpoints_in(text)};
+        all.push_back(judge_settings({client, place, "k3s-registries.yaml", endpoints, endpoints}, http));
     }
     if (files.buildkit) {
-        all.push_back(judge_texts("BuildKit", "/etc/buildkit/buildkitd.toml", "configs/clients/buildkitd.toml",
-                                  {mirrors_in(*files.buildkit)}, http));
+        const std::vector mirrors{mirrors_in(*files.buildkit)};
+        const std::string place = "/etc/buildkit/buildkitd.toml";
+        all.push_back(judge_settings({"BuildKit", place, "buildkitd.toml", mirrors, mirrors}, http));
     }
     return all;
 }

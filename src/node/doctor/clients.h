@@ -19,7 +19,7 @@ struct ClientFiles {
     std::optional<std::string> docker;    // /etc/docker/daemon.json
     std::string config_path;              // that /etc/containerd/config.toml names for its CRI plugin
     std::vector<std::string> containerd;  // names of the folders there, or in certs.d, and their hosts.toml
-    std::vector<std::string> podman;      // of /etc/containers/registries.conf.d
+    std::vector<std::string> podman;      // registries.conf and registries.conf.d, of the machine and of the user
     std::map<std::string, std::string> k3s;  // registries.yaml of k3s and RKE2, by their paths
     std::optional<std::string> buildkit;  // /etc/buildkit/buildkitd.toml
 };

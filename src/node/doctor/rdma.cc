@@ -138,7 +138,13 @@ class Judge {
             return;
         }
         std::string seen = layer + on + ", port ACTIVE" + (device.rate.empty() ? "" : ", " + device.rate);
-        if (verbs == nullptr) return say(Verdict::ok, what, seen);
+        if (verbs == nullptr) {
+            return say(Verdict::warn,
+                       what,
+                       seen + ", but it could not be opened",
+                       "where `ibv_devices` does not list it, install its provider (ibverbs-providers); a virtual "
+                       "function needs a MAC address or GUID");
+        }
         if (!verbs->left_out.empty()) {
             return say(Verdict::fail, what, seen + "; " + verbs->left_out, "look at dmesg; a node leaves it out");
         }

@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <cstdlib>
 #include <filesystem>
 #include <fstream>
 
@@ -230,6 +231,7 @@ TEST_CASE("what is wrong with RDMA fails where it is asked for, and warns where 
     facts.devices.clear();
     facts.loopbacks.clear();
     CHECK(worst(facts, "RDMA devices", "ibv_devinfo") == Verdict::fail);
+    CHECK(worst(facts, "device mlx5_0", "ibverbs-providers") == Verdict::warn);  // the kernel has it, libibverbs not
     facts = good();
     facts.listened = fail(Errc::network, "listening for RDMA", EADDRINUSE);
     CHECK(worst(facts, "port 9999", "--rdma-listen-port") == Verdict::fail);
@@ -430,7 +432,19 @@ TEST_CASE("a client uses the node as a mirror only when it is set to") {
     CHECK(containerd("[plugins.'io.containerd.transfer.v1.local']\nconfig_path = '/x'\n").verdict == Verdict::warn);
     CHECK(containerd(cri + "  config_path = \"/etc/containerd/certs.d\"\n").verdict == Verdict::ok);
     CHECK(has(containerd(cri + "  config_path = '/a:/b'\n").seen, "absent: nothing in /a:/b"));
-    CHECK(has(judge("b/_default/hosts.toml", hosts, "containerd").seen, "/a:/b names this node"));
+    CHECK(has(judge("b/_default/hosts.toml", hosts, "containerd").seen, "/a:/b names this node as a mirror"));
+    std::filesystem::remove_all(root / "b");
+    CHECK(has(judge("b/127.0.0.1:8080/hosts.toml", hosts, "containerd").seen, "as no mirror"));
+
+    const std::string by_name = "[[registry]]\nlocation = \"127.0.0.1:8080\"\n";
+    const std::string mirror = "[[registry]]\nprefix = \"x.io\"\n[[registry.mirror]]\nlocation = \"127.0.0.1:8080\"\n";
+    const Finding named = judge("etc/containers/registries.conf.d/50.conf", by_name, "podman");
+    CHECK(has(named.seen, "as no mirror"));
+    CHECK(has(named.advice, "podman-mirrors.conf"));
+    CHECK(has(judge("etc/containers/registries.conf", mirror, "podman").seen, "as a mirror"));
+    if (const char* home = std::getenv("HOME")) {  // the user's own file takes its place
+        CHECK(has(judge(std::string(".") + home + "/.config/containers/registries.conf", "", "podman").seen, "as no"));
+    }
 
     const auto k3s = [&](const std::string& text) { return judge("etc/rancher/k3s/registries.yaml", text, "k3s"); };
     CHECK(has(k3s("configs:\n  \"127.0.0.1:8080\":\n    auth:\n").seen, "absent"));
