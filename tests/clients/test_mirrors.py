@@ -10,6 +10,7 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from debian13 import newer_dockerd  # noqa: E402
 from test_clients import ROOT, Image, containerd, content_is, dockerd, run  # noqa: E402
 from harness import Mesh, check, equal, run_cases, until  # noqa: E402
+from papers import Papers  # noqa: E402
 from upstream import Upstream, once  # noqa: E402
 
 NAME = "docker.io/library/app:v1"
@@ -94,14 +95,23 @@ def test_the_serving_node_dies_under_skopeo():
 
 def test_the_serving_node_dies_under_podman():
     """podman 4.3 gives up. The next try goes to the next mirror of its list."""
-    with mirrored("podman-dies") as (mesh, upstream, image):
+    dies_under("podman")
+
+
+def test_the_serving_node_dies_under_buildah():
+    """The same."""
+    dies_under("buildah")
+
+
+def dies_under(program):
+    with mirrored(f"{program}-dies") as (mesh, upstream, image):
         config = two_mirrors(mesh)
         store = ["--root", f"{mesh.root}/podman", "--runroot", f"{mesh.root}/podman-run", "--storage-driver", "vfs"]
         env = {"TMPDIR": mesh.root, "CONTAINERS_REGISTRIES_CONF": config}
-        code, said = pull_while_the_node_dies(mesh, upstream, "podman", *store, "pull", NAME, env=env)
+        code, said = pull_while_the_node_dies(mesh, upstream, program, *store, "pull", NAME, env=env)
         if code != 0:
-            check("unexpected EOF" in said, f"podman: {said}")
-            run("podman", *store, "pull", NAME, env=env)
+            check("unexpected EOF" in said, f"{program}: {said}")
+            run(program, *store, "pull", NAME, env=env)
         shown = json.loads(run("podman", *store, "inspect", "--type", "image", NAME))[0]
         equal("sha256:" + shown["Id"], image.content["config"]["digest"], "the image")
 
@@ -138,6 +148,31 @@ def test_skopeo_by_a_mirror_in_registries_conf():
             run("skopeo", "--registries-conf", config, "copy", f"docker://{NAME}", f"oci:{out}:v1")
             image.same_as(out)
         once(upstream, [layer["digest"] for layer in image.content["layers"]])
+
+
+def test_skopeo_before_a_registry_with_tokens_or_with_tls():
+    """The two kinds between the plain one of this file and that of test_kinds.py, which has both."""
+    for tls in (False, True):
+        with Mesh(0) as mesh:
+            papers = Papers(os.path.join(mesh.root, "papers"))
+            upstream = Upstream(mesh, papers.sign("registry") if tls else None)
+            try:
+                image = Image(mesh.root, salt="between")
+                run("skopeo", "copy", "--dest-tls-verify=false", f"oci:{image.dir}:v1",
+                    f"docker://{upstream.ready['http']}/library/app:v1")
+                upstream.token = "" if tls else "for-everybody"
+                config = os.path.join(mesh.root, "fastreg.toml")
+                with open(config, "w") as f:
+                    f.write(f'[[upstream]]\nurl = "{upstream.url}"\nregistry = "docker.io"\n')
+                    f.write(f'ca-file = "{papers.at("ca.pem")}"\n' if tls else "")
+                node = mesh.add("--config", config)
+                out = os.path.join(mesh.root, "out")
+                run("skopeo", "copy", "--src-tls-verify=false", f"docker://{node.ready['http']}/{NAME}",
+                    f"oci:{out}:v1")
+                image.same_as(out)
+                equal(upstream.tokens > 0, not tls, "tokens were asked for")
+            finally:
+                upstream.close()
 
 
 def test_podman_and_buildah_by_a_mirror_in_registries_conf():
