@@ -1,7 +1,8 @@
 // What any protocol must pay in which a chunk is asked for by one message, written by RDMA, and ended by another: the
 // same as bench/rdma_wire.cc with nothing around the verbs. One thread at each end that polls, or waits for events.
 //   rdma_bare serve ADDRESS SIZE poll|wait                     prints its port; answers one peer until it goes
-//   rdma_bare pull ADDRESS PORT SIZE DEPTH SECONDS poll|wait   prints {"bytes": ..., "seconds": ..., "all_bytes": ...}
+//   rdma_bare pull ADDRESS PORT SIZE DEPTH SECONDS poll|wait   prints {"bytes": ..., "seconds": ...}
+// A second before those is not counted.
 #include <rdma/rdma_cma.h>
 #include <rdma/rdma_verbs.h>
 
@@ -165,28 +166,20 @@ int pull(const char* address, const char* port, std::uint64_t size, std::size_t 
     rdma_conn_param param = parameters();
     need(rdma_connect(id, &param) == 0, "connect");
     using Clock = std::chrono::steady_clock;
-    const auto start = Clock::now();
+    const auto start = Clock::now() + std::chrono::seconds(1);
     const auto until = start + std::chrono::seconds(seconds);
     for (std::size_t i = 0; i < depth; ++i) end.post(end.place(i * size), {}, 0);
     std::size_t open = depth;
     std::uint64_t bytes = 0;
-    std::uint64_t moved = 0;
-    double took = 0;
     while (open > 0) {
         need(end.turn([&](const Place& slot) {
-            bytes += size;
-            --open;
-            if (took == 0 && Clock::now() >= until) {
-                took = std::chrono::duration<double>(Clock::now() - start).count();
-                moved = bytes;
-            }
-            if (took != 0) return;
+            const auto now = Clock::now();
+            if (now >= until) return (void)--open;
+            if (now >= start) bytes += size;
             end.post(slot, {}, 0);
-            ++open;
         }), "the peer");
     }
-    std::printf("{\"bytes\": %llu, \"seconds\": %.6f, \"all_bytes\": %llu}\n", static_cast<unsigned long long>(moved),
-                took, static_cast<unsigned long long>(bytes));
+    std::printf("{\"bytes\": %llu, \"seconds\": %d}\n", static_cast<unsigned long long>(bytes), seconds);
     return 0;
 }
 

@@ -7,6 +7,7 @@
 import json
 import os
 import re
+import statistics
 import subprocess
 import sys
 import time
@@ -27,6 +28,23 @@ def busy():
     return (sum(fields) - fields[3] - fields[4]) / os.sysconf("SC_CLK_TCK")
 
 
+def watched(*command):
+    """What it printed, and how many processors were busy meanwhile: the median of its half seconds, so that neither
+    its start nor its end counts."""
+    loads = []
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+        while process.poll() is None:
+            if len(loads) == 120:
+                process.kill()
+            before, since = busy(), time.monotonic()
+            time.sleep(0.5)
+            loads.append((busy() - before) / (time.monotonic() - since))
+        said = process.stdout.read()
+    if process.returncode != 0:
+        raise SystemExit(f"{command[0]} said: {said[-1000:]}")
+    return said, statistics.median(loads)
+
+
 def ours(address, size, depth, seconds, program="rdma_wire", *more):
     """Bytes a second, and processor seconds per GiB, of both ends and the kernel. Of `rdma_bare` with a `poll` or
     `wait` behind: what the messages of the protocol leave of the wire, whoever speaks it."""
@@ -34,53 +52,42 @@ def ours(address, size, depth, seconds, program="rdma_wire", *more):
     server = subprocess.Popen([program, "serve", address, str(size), *more], stdout=subprocess.PIPE, text=True)
     try:
         port = server.stdout.readline().strip()
-        before = busy()
-        done = subprocess.run([program, "pull", address, port, str(size), str(depth), str(seconds), *more],
-                              capture_output=True, text=True, check=False)
-        spent = busy() - before
+        said, load = watched(program, "pull", address, port, str(size), str(depth), str(seconds), *more)
     finally:
         server.kill()
         server.wait()
-    if done.returncode != 0:
-        raise SystemExit(f"{program} said: " + done.stdout[-500:] + done.stderr[-500:])
-    found = json.loads(done.stdout)
-    return found["bytes"] / found["seconds"], spent / (found["all_bytes"] / GIB)
+    found = json.loads(said.splitlines()[-1])
+    rate = found["bytes"] / found["seconds"]
+    return rate, load / (rate / GIB)
 
 
 def perftest(device, address, size, depth, seconds, attempts=12):
-    flags = ["-R", "-d", device, "-F", "-s", str(size), "-q", "1", "-t", str(depth), "-D", str(seconds)]
+    flags = ["-R", "-d", device, "-F", "-s", str(size), "-q", "1", "-t", str(depth), "-D", str(seconds + 2), "-f", "1"]
     server = subprocess.Popen(["ib_write_bw", *flags], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     time.sleep(1.5)
     try:
-        before = busy()
-        done = subprocess.run(["ib_write_bw", *flags, address], capture_output=True, text=True, timeout=60, check=False)
-        spent = busy() - before
+        said, load = watched("ib_write_bw", *flags, address)
     finally:
         server.kill()
         server.wait()
-    rows = [line.split() for line in done.stdout.splitlines() if re.match(r"\s*%d\s" % size, line)]
-    if not rows:
-        raise SystemExit("ib_write_bw said: " + done.stdout[-500:] + done.stderr[-500:])
-    rate = float(rows[-1][3]) * (1 << 20)  # Gbit/s would have two decimals
+    rows = [line.split() for line in said.splitlines() if re.match(r"\s*%d\s" % size, line)]
+    rate = float(rows[-1][3]) * (1 << 20) if rows else 0  # Gbit/s would have two decimals
     if rate == 0:  # it could not measure the clock's frequency at its start, and says 0 for every rate then
         if attempts == 1:
-            raise SystemExit("ib_write_bw told no rate: " + (done.stdout + done.stderr)[-1500:])
+            raise SystemExit("ib_write_bw told no rate: " + said[-1500:])
         return perftest(device, address, size, depth, seconds, attempts - 1)
-    return rate, spent / (rate * seconds / GIB)
+    return rate, load / (rate / GIB)
 
 
 def wire(device, address, rounds, seconds, depth, sizes):
-    for number in range(-1, rounds):  # one round that does not count: the emulator translates what it has not run yet
+    for number in range(rounds):
         for size in sizes:
             measures = {"ours": lambda s=size: ours(address, s, depth, seconds),
-                        "perftest": lambda s=size: perftest(device, address, s, depth, seconds)}
-            if size == sizes[0]:  # where messages are the larger part
-                for how in ("poll", "wait"):
-                    measures[how] = lambda s=size, h=how: ours(address, s, depth, seconds, "rdma_bare", h)
+                        "perftest": lambda s=size: perftest(device, address, s, depth, seconds),
+                        "bare": lambda s=size: ours(address, s, depth, seconds, "rdma_bare", "wait")}
             for name in sorted(measures, reverse=number % 2 == 1):
                 rate, cpu = measures[name]()
-                if number >= 0:
-                    figure(what=name, size=size, rate=rate, cpu=cpu)
+                figure(what=name, size=size, rate=rate, cpu=cpu)
 
 
 def late(address, rounds):
@@ -127,9 +134,10 @@ def path(device, address, rounds, seconds, mib):
             equal(digest_of(mesh[2].get(f"/v2/a/b/blobs/{digest}").body), digest, "every byte")
             blob = mesh[2].json("blob", digest)
         figure(what="path", rate=len(data) / (ms / 1e3), size=blob["chunk_size"])
-        hashed = json.loads(subprocess.run([os.path.join(HERE, "floor"), "hash", name, str(os.cpu_count())], check=True,
-                                           capture_output=True, text=True).stdout)
-        figure(what="ceiling", rate=hashed["bytes"] / hashed["seconds"])
+        for what, threads in (("ceiling", os.cpu_count()), ("one thread", 1)):
+            hashed = json.loads(subprocess.run([os.path.join(HERE, "floor"), "hash", name, str(threads)], check=True,
+                                               capture_output=True, text=True).stdout)
+            figure(what=what, rate=hashed["bytes"] / hashed["seconds"])
         figure(what="wire", rate=ours(address, blob["chunk_size"], 8, seconds)[0])
         os.unlink(name)
 

@@ -1,8 +1,8 @@
 // The wire alone, for bench/rdma: one node asks another for the same chunk over and over through the shipped
 // RDMA transport - source in its registered slot, nothing stored, nothing hashed, the slot free again at once.
 //   rdma_wire serve ADDRESS SIZE                        prints its port; answers until it is killed
-//   rdma_wire pull ADDRESS PORT SIZE DEPTH SECONDS      prints {"bytes": ..., "seconds": ..., "all_bytes": ...}
-// Every byte of every chunk is compared while it is measured.
+//   rdma_wire pull ADDRESS PORT SIZE DEPTH SECONDS      prints {"bytes": ..., "seconds": ...}
+// Every byte of every chunk is compared while it is measured. A second before those is not counted.
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -120,10 +120,7 @@ struct Client final : rdma::RdmaEvents {
     }
     void on_progress(NodeId, RequestId, std::uint64_t) override {}
     void on_served(NodeId, RequestId, bool, std::uint64_t) override {}
-    void on_link_up(NodeId) override {
-        started = loop.now();
-        go_on();
-    }
+    void on_link_up(NodeId) override { go_on(); }
     void on_link_down(NodeId, const std::string& why, bool) override {
         std::fprintf(stderr, "no link: %s\n", why.c_str());
         std::exit(1);
@@ -149,7 +146,6 @@ struct Client final : rdma::RdmaEvents {
     Bytes wanted;
     std::shared_ptr<ChunkSink> comparing = std::make_shared<Comparing>(wanted);
     RdmaTransport* transport = nullptr;
-    Instant started;
     RequestId requests = kRequests;
     std::size_t open = 0;
     std::uint64_t bytes = 0;
@@ -180,18 +176,20 @@ int pull(const char* address, std::uint16_t port, std::uint64_t size, std::size_
         return 1;
     }
     client.transport = opened->get();
-    double took = 0;
-    std::uint64_t moved = 0;
+    Instant started;
     uv::Timer end(loop, [&] {
         client.ending = true;
-        moved = client.bytes;
-        took = seconds_of(loop.now() - client.started);
+        std::printf("{\"bytes\": %llu, \"seconds\": %.6f}\n", static_cast<unsigned long long>(client.bytes),
+                    seconds_of(loop.now() - started));
+    });
+    uv::Timer warm(loop, [&] {
+        client.bytes = 0;
+        started = loop.now();
+        end.set(Duration(std::chrono::seconds(seconds)));
     });
     client.transport->connect(node(1), {address, port});
-    end.set(Duration(std::chrono::seconds(seconds)));
+    warm.set(Duration(1s));
     loop.run();
-    std::printf("{\"bytes\": %llu, \"seconds\": %.6f, \"all_bytes\": %llu}\n",
-                static_cast<unsigned long long>(moved), took, static_cast<unsigned long long>(client.bytes));
     return 0;
 }
 
