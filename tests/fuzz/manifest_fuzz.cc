@@ -22,11 +22,13 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
         const std::array<Referrer, 1> one{make_referrer(*manifest, Digest{}, size)};
         (void)referrers_answer(one);
     }
-    // A mirror takes all that a push does, and says no type of its own making.
+    // A mirror takes all that a push does, and its type is the registry's word or the manifest's own.
     for (const std::string_view type : {kOciManifest, std::string_view("application/vnd.example+json")}) {
         const auto mirrored = parse_mirrored_manifest(bytes, type);
         if (!mirrored && type == kOciManifest && parse_manifest(bytes, type)) std::abort();
-        if (mirrored && mirrored->media_type != type && !is_manifest_type(mirrored->media_type)) std::abort();
+        if (!mirrored || mirrored->media_type == type) continue;
+        const auto by_itself = parse_manifest(bytes, "");
+        if (!by_itself || by_itself->media_type != mirrored->media_type) std::abort();
     }
     return 0;
 }
