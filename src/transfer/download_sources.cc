@@ -84,7 +84,9 @@ void Download::on_node_gone(Instant now, const NodeId& node, Outbox& out) {
     forget_requests_of(now, node, false, out);
     swarm_.note(node, Said::link_lost);
     if (swarm_.find(node) == nullptr) return;
+    // The pauses between tries double; those of the last source would outlast its absence, and the download.
     remove_neighbour(now, node, kRedial, out);
+    if (!has_source(now)) swarm_.dial_again_by(node, now + kRedial);
 }
 
 std::size_t Download::sources() const {

@@ -92,6 +92,11 @@ void Swarm::remove(Instant now, const NodeId& node, Duration back_off) {
     ++candidate.failures;
 }
 
+void Swarm::dial_again_by(const NodeId& node, Instant latest) {
+    const auto it = candidates_.find(node);
+    if (it != candidates_.end()) it->second.not_before = std::min(it->second.not_before, latest);
+}
+
 void Swarm::ban(const NodeId& node) {
     neighbours_.erase(node);
     if (candidates_.size() < 2 * kCandidatesMax) candidates_[node].banned = true;

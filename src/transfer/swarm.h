@@ -46,6 +46,8 @@ class Swarm {
     bool let_in(Instant now, const NodeId& node, const Options& options);
     /// Gone; may be dialled again after `back_off`, doubled with every failure.
     void remove(Instant now, const NodeId& node, Duration back_off);
+    /// Shortens its back-off.
+    void dial_again_by(const NodeId& node, Instant latest);
     /// Never dial it again (it has not got the blob, or lied about it); forgiven by forgive().
     void ban(const NodeId& node);
     void forgive(const NodeId& node);

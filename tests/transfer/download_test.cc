@@ -424,3 +424,27 @@ TEST_CASE("a reader asks the first source for its next chunk only when that does
     CHECK_FALSE(asks_source_within(3));
     CHECK(asks_source_within(6));
 }
+
+TEST_CASE("a lost source is dialled at growing intervals, but the only one every second") {
+    // A cable was away for 4 s, and the pull went on 5.8 s after it was back.
+    const auto dials_in_eight_seconds = [](bool another_source) {
+        CoreRig rig(256);
+        rig.start();
+        rig.source(1);
+        rig.core.on_link_down(rig.now, node(1), rig.out);
+        rig.out.clear();
+        if (another_source) rig.source(2);
+        std::size_t dials = 0;
+        for (std::size_t tenth = 0; tenth < 85; ++tenth) {
+            rig.wait(100ms);
+            if (another_source) rig.arrive(rig.all<FetchChunk>().at(tenth));
+            const auto to_lost = [](const auto& sent) { return sent.first == node(1); };
+            if (std::cmp_equal(std::ranges::count_if(rig.sent<wire::Interest>(), to_lost), dials)) continue;
+            ++dials;
+            rig.core.on_link_down(rig.now, node(1), rig.out);
+        }
+        return dials;
+    };
+    CHECK(dials_in_eight_seconds(true) == 3);
+    CHECK(dials_in_eight_seconds(false) == 8);
+}
