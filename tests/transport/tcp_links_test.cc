@@ -20,6 +20,20 @@ TEST_CASE("a peer that starts anew replaces what its earlier boot left open") {
     CHECK(fresh.next_frame());
 }
 
+TEST_CASE("a peer that dials again is answered on its new link, though the old one looks open") {
+    // It gave the old one up while the cable was away. The answer to its Interest went there, and it waited 3 s.
+    Node node(1);
+    RawPeer old(node.loop, node.address);
+    REQUIRE(old.greet(identity(2), wire::Purpose::data));
+    REQUIRE(node.wait([&] { return node.events.ups == 1; }));
+    RawPeer fresh(node.loop, node.address);
+    REQUIRE(fresh.greet(identity(2), wire::Purpose::data));
+    fresh.send(wire::Done{some_digest()});
+    REQUIRE(node.wait([&] { return node.events.messages.size() == 1; }));
+    node.transport->send(test::node(2), {}, wire::Done{some_digest()});
+    CHECK(fresh.next_frame());
+}
+
 TEST_CASE("two nodes that dial each other at once end with one link up on each side") {
     // Both directions carry requests; neither side may see the other go down and up.
     Node a(1);

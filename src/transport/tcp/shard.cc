@@ -234,7 +234,9 @@ void Shard::adopt(Greeted greeted, bool dialled) {
         context_.loop_side->tell([id = peer.id](DataHandler& handler) { handler.on_link_up(id); });
     }
     conn.start();
-    if (peer.talk == nullptr && !conn.closed()) peer.talk = &conn;
+    // Who dials again has given up its link before, though no word of that may have come: answers would be lost there.
+    const bool replaces = !dialled && peer.talk != nullptr && !peer.talk->dialled();
+    if ((peer.talk == nullptr || replaces) && !conn.closed()) peer.talk = &conn;
     while (!conn.closed() && !peer.messages.empty()) {
         // Taken out first: a link that breaks while it sends empties the queue.
         const wire::TransferMessage message = std::move(peer.messages.front());

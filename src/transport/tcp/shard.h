@@ -98,7 +98,7 @@ class Shard final : public ConnOwner {
         const NodeId id;
         Endpoint address;
         std::vector<std::unique_ptr<Conn>> conns;
-        Conn* talk = nullptr;  // carries messages as long as it lives, so that they stay in order
+        Conn* talk = nullptr;  // carries messages, so that they stay in order, until it ends or is replaced
         std::unique_ptr<Dial> dial;
         std::unique_ptr<uv::Timer> retry;  // set: the last dial failed a moment ago
         std::deque<FetchOrder> fetches;  // wait for the dial
