@@ -404,14 +404,20 @@ def test_tags_with_rules_of_their_own():
             upstream.close()
 
 
+def cold_layer(node, upstream):
+    """A layer of 24 MB and its path: `node` has its manifest, nobody has its bytes."""
+    layer = os.urandom(24_000_000)
+    upstream.push_manifest("library/app", "v1", [layer])
+    path = f"/v2/library/app/blobs/{digest_of(layer)}"
+    equal(node.get("/v2/library/app/manifests/v1").status, 200, "the manifest")
+    upstream.forget()
+    return layer, path
+
+
 def test_a_range_comes_before_the_rest():
     """Who reads an image by its parts begins at the end of a layer, where their list is."""
     with mirrored(2) as (mesh, upstream):
-        layer = os.urandom(24_000_000)
-        upstream.push_manifest("library/app", "v1", [layer])
-        path = f"/v2/library/app/blobs/{digest_of(layer)}"
-        equal(mesh[1].get("/v2/library/app/manifests/v1").status, 200, "the manifest")
-        upstream.forget()
+        layer, path = cold_layer(mesh[1], upstream)
         upstream.rate = 6_000_000
         begin = time.monotonic()
         tail = mesh[1].get(path, Range="bytes=-50000")
@@ -427,11 +433,7 @@ def test_a_range_comes_before_the_rest():
 def test_a_range_that_the_fetcher_has_passed_comes_from_it():
     """The registry was asked for it a second time, by each node that came late."""
     with mirrored(2) as (mesh, upstream):
-        layer = os.urandom(24_000_000)
-        upstream.push_manifest("library/app", "v1", [layer])
-        path = f"/v2/library/app/blobs/{digest_of(layer)}"
-        equal(mesh[1].get("/v2/library/app/manifests/v1").status, 200, "the manifest")
-        upstream.forget()
+        layer, path = cold_layer(mesh[1], upstream)
         upstream.rate = 4_000_000
         with concurrent.futures.ThreadPoolExecutor(1) as side:
             whole = side.submit(mesh[1].get, path)
