@@ -8,7 +8,7 @@ namespace fastreg::transport {
 namespace {
 
 /// A request that goes by TCP after RDMA failed it has an id of its own: its answers must not be taken for
-/// late ones of the first.
+/// late ones of the first. Who is asked can tell from it which one that was.
 constexpr RequestId kAgain = RequestId{1} << 63U;
 
 RequestId plain(RequestId request) { return request & ~kAgain; }
@@ -27,6 +27,11 @@ class Router::FromTcp final : public DataHandler {
     void on_message(NodeId from, wire::TransferMessage message) override {
         if (auto* busy = std::get_if<wire::Busy>(&message)) busy->request = plain(busy->request);
         if (auto* absent = std::get_if<wire::NotHere>(&message)) absent->request = plain(absent->request);
+        // The word that the first was given up goes by RDMA, and may never come: it would keep its upload slot.
+        if (const auto* get = std::get_if<wire::GetChunk>(&message); get != nullptr && (get->request & kAgain) != 0) {
+            const RequestId first = plain(get->request);
+            if (r_.asked_by_rdma_.erase({from, first}) != 0) r_.handler_.on_message(from, wire::Cancel{first});
+        }
         r_.handler_.on_message(from, std::move(message));
     }
     void on_fetch_done(NodeId from, RequestId request, FetchEnd end) override {

@@ -143,6 +143,20 @@ TEST_CASE("a chunk that RDMA failed is asked by TCP at once, under an id of its 
     rig.router.rdma_events().on_fetch_done(node(2), 1, FetchEnd::all_sent_to_sink);  // late: nobody is told twice
 }
 
+TEST_CASE("a chunk that is asked again by TCP ends the request that a silent fabric holds") {
+    // Eight of these kept all upload slots, and the asker had no byte for 3.9 s.
+    Rig rig;
+    rig.all_up();
+    rig.router.rdma_events().on_message(node(2), wire::GetChunk{1, some_digest(), 1, 0, true});
+    rig.router.tcp_events().on_message(node(2), wire::GetChunk{1 | kAgain, some_digest(), 1, 0, true});
+    REQUIRE(rig.events.messages.size() == 3);
+    CHECK(std::get<wire::Cancel>(rig.events.messages[1]).request == 1);
+    CHECK(std::get<wire::GetChunk>(rig.events.messages[2]).request == (1 | kAgain));
+    rig.router.rdma_events().on_message(node(2), wire::Cancel{1});  // late: nobody is told twice
+    rig.router.tcp_events().on_message(node(2), wire::GetChunk{2 | kAgain, some_digest(), 1, 0, true});  // had no slot
+    CHECK(rig.events.messages.size() == 4);
+}
+
 TEST_CASE("what the peer refuses or this node cancels is no failure of RDMA") {
     Rig rig;
     rig.all_up();
