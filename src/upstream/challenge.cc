@@ -23,11 +23,11 @@ class Reader {
 
     void read(std::vector<Challenge>& found) {
         while (skip(" \t,"), !text_.empty()) {
-            const std::string word = take_token();
+            const std::string word = lower(take_token());  // a scheme or a parameter: RFC 7235, 2.1
             if (word.empty()) return;
             skip(" \t");
             if (!text_.starts_with('=')) {
-                found.push_back({lower(word), {}, {}, {}});
+                found.push_back({word, {}, {}, {}});
                 continue;
             }
             text_.remove_prefix(1);

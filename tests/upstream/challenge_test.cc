@@ -21,6 +21,7 @@ TEST_CASE("the challenges of real registries are understood") {
     // nvcr.io names no service, others leave out the quotes or put blanks between.
     CHECK(one(R"(Bearer realm="https://nvcr.io/proxy_auth",scope="")").service.empty());
     CHECK(one("BEARER realm=https://a.example/token, service=a").service == "a");
+    CHECK(one(R"(Bearer Realm="https://a.example/Token")").realm == "https://a.example/Token");
     CHECK(one(R"(Bearer realm = "https://a.example/t\"x")").realm == "https://a.example/t\"x");
 }
 
