@@ -192,7 +192,7 @@ struct Config {
     std::string zone;                 // same zone first; at most 31 characters
     std::string upstream_url = "none";  // the registry that names which nobody pushed here are pulled through from
     Duration upstream_tag_ttl = 60s;    // how long a tag of it is taken for what it was
-    Duration upstream_timeout = 8s;     // until it answers; then clients go elsewhere
+    Duration upstream_timeout = 10s;    // until a client has an answer, or goes elsewhere
     std::uint64_t upstream_parallel = 1;  // connections to a registry for one large blob, 1..16
     std::vector<Upstream> upstreams;    // others; of the file only, 64 at most
     std::vector<UpstreamTags> upstream_tags;  // of the file only, 1,000 at most

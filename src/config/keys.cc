@@ -55,8 +55,9 @@ const std::array kKeys{
         "0s: each time, though not more than once a second for the whole mesh. Tables [[upstream-tags]] say otherwise "
         "for some.",
         FR_AT(upstream_tag_ttl)},
-    Key{"upstream-timeout", Type::duration, "TIME", "8s", 1 * kSecond, 300 * kSecond, kRestart,
-        "How long a mirrored registry may take to answer before the client is told to go elsewhere.",
+    Key{"upstream-timeout", Type::duration, "TIME", "10s", 1 * kSecond, 300 * kSecond, kRestart,
+        "How long a client of a mirrored registry waits before it is told to go elsewhere. The registry has four "
+        "fifths of it to answer.",
         FR_AT(upstream_timeout)},
     Key{"upstream-parallel", Type::count, "N", "1", 1, 16, kRestart,
         "Connections over which a mirrored registry may be asked for one blob, as long as more than 64 MiB of it are "

@@ -23,8 +23,9 @@ node_service_lib = static_library(
   'mirror/listings.cc', 'mirror/mirror.cc', 'mirror/private_marks.cc', 'mirror/ranges_first.cc',
   'mirror/shared_questions.cc',
   'preheat/image_pull.cc', 'preheat/preheat.cc', 'preheat/pull_orders.cc',
-  'service/blobs.cc', 'service/link_release.cc', 'service/lists.cc', 'service/manifest_push.cc', 'service/manifests.cc',
-  'service/mirror.cc', 'service/reply.cc', 'service/service.cc', 'service/tag_turns.cc', 'service/uploads.cc',
+  'service/blobs.cc', 'service/deadlines.cc', 'service/link_release.cc', 'service/lists.cc',
+  'service/manifest_push.cc', 'service/manifests.cc', 'service/mirror.cc', 'service/reply.cc', 'service/service.cc',
+  'service/tag_turns.cc', 'service/uploads.cc',
   include_directories: inc,
   dependencies: [node_core_dep, registry_dep],
 )

@@ -223,7 +223,7 @@ Status Node::open_mirror() {
     const auto ahead = std::make_shared<AheadMemory>();
     for (const MirroredSite& site : wanted) {
         FR_TRY_ASSIGN(auto login, login_of(site));
-        origins_.push_back(std::make_unique<UpstreamOrigin>(loop_, site.url, config_.upstream_timeout,
+        origins_.push_back(std::make_unique<UpstreamOrigin>(loop_, site.url, patience_within(config_.upstream_timeout),
                                                             kMirroredManifestMax, std::move(login),
                                                             site.said.ca_file, site.said.limit));
         origins_.back()->observe([this](int status) { meters_->upstream_answered(status); });

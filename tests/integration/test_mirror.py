@@ -314,7 +314,7 @@ def test_the_registry_is_away():
 def test_a_registry_that_never_answers():
     """Clients wait for a minute and more for a mirror that is silent. In time they are given what is known, or told to
     ask elsewhere, also those behind another node that waits for the registry."""
-    with mirrored(3, "--upstream-tag-ttl", "1s", "--upstream-timeout", "3s") as (mesh, upstream):
+    with mirrored(3, "--upstream-tag-ttl", "1s") as (mesh, upstream):
         known, _ = upstream.push_manifest("library/app", "v1", [os.urandom(300_000)])
         layer = os.urandom(300_000)
         upstream.push_manifest("library/other", "v1", [layer])
@@ -324,16 +324,14 @@ def test_a_registry_that_never_answers():
         upstream.silent = True
         blob = f"/v2/library/other/blobs/{digest_of(layer)}"
 
-        def ask(node, path, status, most):
+        def ask(node, path, status):
             begin = time.monotonic()
             answer = node.get(path)
             took = time.monotonic() - begin
             equal(answer.status, status, f"{path} at node {node.number} after {took:.1f} s: {answer.body[:200]!r}")
-            check(took < most, f"{path} took {took:.1f} s at node {node.number}")
-        # 2 s while another node asks, and one for a busy machine.
-        wanted = (("/v2/library/app/manifests/v1", 200, 6.5), ("/v2/library/none/manifests/v1", 503, 6.5),
-                  (blob, 503, 4.5), ("/v2/library/app/tags/list", 200, 4.5),
-                  (f"/v2/library/app/referrers/{known}", 200, 4.5))
+            check(took < 10.5, f"{path} took {took:.1f} s at node {node.number}")  # a little for a busy machine
+        wanted = (("/v2/library/app/manifests/v1", 200), ("/v2/library/none/manifests/v1", 503), (blob, 503),
+                  ("/v2/library/app/tags/list", 200), (f"/v2/library/app/referrers/{known}", 200))
         at_once([lambda n=node, w=one: ask(n, *w) for node in mesh.nodes for one in wanted])
         upstream.silent = False
         until(lambda: mesh[2].get(blob).body == layer, "it is there for who asks again")

@@ -44,9 +44,9 @@ Mirror::Mirror(Core& core, std::vector<MirrorSite> sites, MirrorOptions options)
       sites_(std::move(sites)),
       options_(std::move(options)),
       marks_(core),
-      questions_(core, options_.patience),
+      questions_(core, options_.deadline),
       listings_([&core] { return core.now(); }, options_.tag_ttl),
-      ranges_(core, options_.patience) {}
+      ranges_(core, patience()) {}
 
 std::optional<std::string> Mirror::rows_of(const r::Name& name, bool known) const {
     const std::string registry = r::registry_name(name.registry.empty() ? name.ns : name.registry);
@@ -142,7 +142,7 @@ void Mirror::list(const std::string& repository, const std::string& path, Listin
                        if (const auto first = std::exchange(*open, nullptr)) first(said);
                    });
     if (!*open) return;
-    core_.later(options_.patience, [open] {
+    core_.later(patience(), [open] {
         const auto late = std::exchange(*open, nullptr);
         if (late) late(fail(Errc::timeout, "upstream does not answer"));
     });

@@ -36,8 +36,11 @@ struct MirrorOptions {
     bool first_is_default = false;  // names that say no registry are of the first site
     Duration tag_ttl = 60s;         // how long a tag is taken for what it was
     std::vector<config::UpstreamTags> tags = {};  // which are looked up at other times
-    Duration patience = 8s;         // until a registry answers
+    Duration deadline = 10s;        // until a client has its answer
 };
+
+/// How long a registry may be silent. The rest of the deadline is for the mesh to give what it knows instead.
+[[nodiscard]] constexpr Duration patience_within(Duration deadline) { return deadline * 4 / 5; }
 
 /// Upstream has no such thing, or not for this node: a client may still see it with a name of its own.
 [[nodiscard]] inline bool is_missing(const Error& error) {
@@ -77,8 +80,10 @@ class Mirror {
     void list(const std::string& repository, const std::string& path, Listings::Done done);
     /// A row says that upstream has this: it can be fetched from there when no member has it.
     void remember(const std::string& repository, const Digest& digest, bool manifest);
-    /// Until a registry has answered; then a client may ask elsewhere.
-    [[nodiscard]] Duration patience() const { return options_.patience; }
+    /// Until a client has an answer, or is told to ask elsewhere.
+    [[nodiscard]] Duration deadline() const { return options_.deadline; }
+    /// Until a registry has answered.
+    [[nodiscard]] Duration patience() const { return patience_within(options_.deadline); }
 
   private:
     /// Of a repository of rows.

@@ -18,7 +18,6 @@ constexpr Duration kShortest = 1s;     // what one node was told a moment ago is
 constexpr Duration kHearAgain = 1s;    // whether a registry rests
 constexpr Duration kPassOver = 5s;
 constexpr Duration kDoubt = 60s;
-constexpr Duration kLastWord = 500ms;  // for the one that asks to say what went wrong
 
 Digest subject_of(const std::string& key) { return digest_of(HashAlg::sha256, as_bytes(key)); }
 
@@ -47,7 +46,7 @@ void SharedQuestions::ask(const std::string& key, Duration lives, Done done, std
     const std::uint64_t number = at->second.number = ++last_number_;
     at->second.since = core_.now();
     at->second.lives = lives;
-    core_.later(kTrustOther + patience_ + kLastWord, [=, this] {
+    core_.later(deadline_ * 19 / 20, [=, this] {
         const auto late = open_.find(key);
         if (late == open_.end() || late->second.number != number) return;
         end(key, fail(Errc::timeout, "upstream did not answer in time"));
@@ -69,9 +68,8 @@ void SharedQuestions::take_turn(const std::string& key,
         const bool believed = doubted == nullptr || core_.now() >= *doubted;
         // Told by a node with other rules for this tag, perhaps: the time that is left does not say when it was asked.
         const bool too_old = said.word.told == Told::here && said.word.lives > std::max(question.lives, kShortest);
-        if (!believed || too_old || said.granted || core_.now() >= question.since + kTrustOther) {
-            return hear_of_rest(key, outside);
-        }
+        const bool too_long = core_.now() >= question.since + std::min(kTrustOther, deadline_ / 2);
+        if (!believed || too_old || too_long || said.granted) return hear_of_rest(key, outside);
         switch (said.word.told) {
             case Told::nothing: return core_.later(kLookAgain, [=, this] { take_turn(key, number, outside); });
             case Told::here: known_.put(key, core_.now() + said.word.lives); return end(key, {});

@@ -17,8 +17,8 @@ class SharedQuestions {
   public:
     using Done = std::function<void(const Status&)>;
 
-    /// `patience`: of a registry, until it has answered. The core outlives this.
-    SharedQuestions(Core& core, Duration patience) : core_(core), patience_(patience) {}
+    /// `deadline`: of a client; each question ends a twentieth before, whoever asks it. The core outlives this.
+    SharedQuestions(Core& core, Duration deadline) : core_(core), deadline_(deadline) {}
 
     /// `key` begins with the registry, and a slash behind it. `outside` is called when this node is to ask, and ends in
     /// answer(). Success means that the rows of the mesh have it. `lives`: how long an answer is good here; one that
@@ -53,7 +53,7 @@ class SharedQuestions {
     void end(const std::string& key, const Status& said);
 
     Core& core_;
-    const Duration patience_;
+    const Duration deadline_;
     std::uint64_t last_number_ = 0;
     std::map<std::string, Question> open_;
     std::map<std::string, Registry> registries_;

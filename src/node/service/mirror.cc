@@ -18,7 +18,6 @@ constexpr std::size_t kUpstreamTagsMax = 50'000;  // of one repository; more are
 constexpr std::size_t kReferrersPagesMax = 100;   // joined
 constexpr std::uint64_t kRangeFirstMax = 4U << 20U;
 constexpr std::uint64_t kSoonHere = 4U << 20U;  // the beginning of a blob is here as soon as anything
-constexpr Duration kPassedOn = 3s;  // beside the patience with a registry: while another node asks it
 
 /// Upstream's word: what is not there is 404, so that a client asks elsewhere; all else is 503.
 r::Answer upstream_said(const Error& error, r::ErrorCode missing) {
@@ -93,6 +92,8 @@ void Service::resolve(const Name& name, Sight sight, std::function<void(std::str
         });
 }
 
+OnAnswer Service::in_time(OnAnswer answer) { return deadlines_.limit(mirror_->deadline(), std::move(answer)); }
+
 void Service::look_up(r::GetManifest ask, Sight sight, OnAnswer answer) {
     if (!ask.name.ns.empty()) answer = with_field(std::move(answer), "OCI-Namespace", ask.name.ns);
     const Name asked = ask.name;
@@ -100,7 +101,7 @@ void Service::look_up(r::GetManifest ask, Sight sight, OnAnswer answer) {
             [this, ask = std::move(ask), answer = std::move(answer)](std::string repository, bool mirrored) mutable {
                 ask.name = {{}, std::move(repository), {}};
                 if (!mirrored) return get_manifest(std::move(ask), std::move(answer));
-                get_mirrored(std::move(ask), core_.now() + mirror_->patience() + kPassedOn, std::move(answer));
+                get_mirrored(std::move(ask), in_time(std::move(answer)));
             });
 }
 
@@ -126,21 +127,8 @@ void Service::look_up(r::ListTags ask, Sight sight, OnAnswer answer) {
             [this, ask = std::move(ask), answer = std::move(answer)](const std::string& repository, bool mirrored) {
                 if (!mirrored) return list_tags(ask, repository, answer);
                 list_mirrored(ask, repository, "tags/list?n=" + std::to_string(kUpstreamPage),
-                              std::make_shared<std::set<std::string>>(), answer);
+                              std::make_shared<std::set<std::string>>(), in_time(answer));
             });
-}
-
-/// The same for an answer that comes whole: 503 at `by`, if it is not there.
-OnAnswer Service::answer_by(Instant by, OnAnswer answer) {
-    const auto open = std::make_shared<OnAnswer>(std::move(answer));
-    core_.later(std::max<Duration>(by - core_.now(), {}), [open] {
-        const OnAnswer late = std::exchange(*open, nullptr);
-        if (!late) return;
-        say(late, cannot_send({Errc::timeout, 0, "nobody gave the manifest in time; ask again, or elsewhere"}));
-    });
-    return [open](ServiceAnswer said) {
-        if (const OnAnswer first = std::exchange(*open, nullptr)) first(std::move(said));
-    };
 }
 
 // A page that is known is given at once: hundreds of them would be as many calls deep.
@@ -194,7 +182,7 @@ void Service::look_up(r::Referrers ask, Sight sight, OnAnswer answer) {
                 } else if (!ask.artifact_type.empty()) {
                     path += "?artifactType=" + http::percent_encode(ask.artifact_type);
                 }
-                list_mirrored(ask, repository, path, std::make_shared<std::vector<std::string>>(), answer);
+                list_mirrored(ask, repository, path, std::make_shared<std::vector<std::string>>(), in_time(answer));
             });
 }
 
@@ -235,15 +223,15 @@ void Service::list_mirrored(const r::Referrers& ask, const std::string& reposito
     });
 }
 
-void Service::get_mirrored(r::GetManifest ask, Instant by, OnAnswer answer) {
+void Service::get_mirrored(r::GetManifest ask, OnAnswer answer) {
     const std::string repository = ask.name.repository;
     const r::Reference reference = ask.reference;
-    const auto serve = [this, ask, answer, by](const Status& fresh) {
+    const auto serve = [this, ask, answer](const Status& fresh) {
         const Digest* digest = r::digest_of(ask.reference);
         const auto query = digest != nullptr ? repo::Query::one(repo::manifest_key(*digest))
                                              : repo::Query::tag(repo::tag_key(std::get<std::string>(ask.reference)));
         core_.read_rows(
-            ask.name.repository, query, [this, ask, answer, by, fresh](Result<std::vector<repo::Row>> rows, bool) {
+            ask.name.repository, query, [this, ask, answer, fresh](Result<std::vector<repo::Row>> rows, bool) {
                 if (!rows) return say(answer, refusal(rows.error(), r::ErrorCode::manifest_unknown));
                 if (mirror_ == nullptr) return say(answer, stopping());
                 const bool withdrawn = !fresh && is_missing(fresh.error());
@@ -263,12 +251,11 @@ void Service::get_mirrored(r::GetManifest ask, Instant by, OnAnswer answer) {
                 if (!found) {  // its manifest is a question of its own
                     r::GetManifest of_tag = ask;
                     of_tag.reference = named;
-                    return get_mirrored(std::move(of_tag), by, told);
+                    return get_mirrored(std::move(of_tag), told);
                 }
                 mirror_->remember(ask.name.repository, named, true);
                 mirror_->renew(ask.name.repository, *rows);
-                const bool waits = !ask.head && !core_.store().find(named);
-                send_manifest_of(rows->front(), named, ask.head, ask.if_none_match, waits ? answer_by(by, told) : told);
+                send_manifest_of(rows->front(), named, ask.head, ask.if_none_match, told);
             });
     };
     const Digest* digest = r::digest_of(reference);

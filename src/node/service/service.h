@@ -17,6 +17,7 @@
 #include "base/recent.h"
 #include "node/core/core.h"
 #include "node/mirror/private_marks.h"
+#include "node/service/deadlines.h"
 #include "node/service/link_release.h"
 #include "node/service/tag_turns.h"
 #include "registry/annotations.h"
@@ -208,8 +209,7 @@ class Service {
     void look_up(registry::GetBlob ask, Sight sight, OnAnswer answer);
     void look_up(registry::ListTags ask, Sight sight, OnAnswer answer);
     void look_up(registry::Referrers ask, Sight sight, OnAnswer answer);
-    /// `by`: when its bytes are there at the latest, or 503 is said.
-    void get_mirrored(registry::GetManifest ask, Instant by, OnAnswer answer);
+    void get_mirrored(registry::GetManifest ask, OnAnswer answer);
     void list_mirrored(const registry::ListTags& ask,
                        const std::string& repository,
                        const std::string& path,
@@ -219,7 +219,8 @@ class Service {
                        const std::shared_ptr<std::vector<std::string>>& pages, const OnAnswer& answer);
     /// In a turn of its own, unless there is no mirror any more: `answer` says so.
     void in_a_while(const OnAnswer& answer, std::function<void()> then);
-    [[nodiscard]] OnAnswer answer_by(Instant by, OnAnswer answer);
+    /// For what comes whole, of a mirrored name: 503 when it is not there by the mirror's deadline.
+    [[nodiscard]] OnAnswer in_time(OnAnswer answer);
     /// `may_ask`: upstream, for a blob that no manifest named yet.
     void get_mirrored(registry::GetBlob ask, bool may_ask, OnAnswer answer);
     /// Asks upstream whether it has the blob, and how large it is; then gets it.
@@ -245,6 +246,7 @@ class Service {
 
     PrivateMarks marks_{core_};
     TagTurns tag_turns_{core_};
+    Deadlines deadlines_{core_};
     Recent<Digest, std::string> pushed_to_{16'384};  // the repository of each blob's last push through this node
     std::string draining_;
     /// Ended by whoever lets go of the answer last, which may be an io thread.

@@ -26,7 +26,7 @@ struct Questioner : LoneNode {
         if (told.empty() || told.back()) return std::nullopt;
         return told.back().error().code;
     }
-    SharedQuestions questions{core, 8s};
+    SharedQuestions questions{core, 10s};
     Duration lives = 60s;
     std::vector<Status> told;
     int outside = 0;
@@ -161,4 +161,17 @@ TEST_CASE("a registry that does not answer costs a client its patience once in a
     node.pass(6s);
     node.ask("docker.io/library/other v1");
     CHECK(node.outside == 2);
+}
+
+TEST_CASE("a question behind another node's ends before the client's deadline, too") {
+    // The 2 s of waiting for that node came on top: 10.5 s.
+    Questioner node;
+    hear(node.core, kTag, false);
+    node.ask(kTag);
+    CHECK(node.outside == 0);
+    node.pass(9s);
+    CHECK(node.outside == 1);
+    CHECK(node.told.empty());
+    node.pass(600ms);
+    CHECK(node.last() == Errc::timeout);
 }
