@@ -186,6 +186,22 @@ pull = ["anybody"]
         equal(one.request("POST", unnamed, headers=basic("alice", "a")).status, 201, "alice may read them all")
 
 
+def test_to_delete_is_a_right_of_its_own():
+    """Who may pull and push may not take away what others rely on."""
+    rules = 'deletes = "allow"\n[[access]]\nrepositories = "*"\npush = ["alice", "bob"]\ndelete = ["alice"]\n'
+    with guarded(1, rules, alice="a", bob="b") as (mesh, _):
+        node = mesh[1]
+        node.always = basic("bob", "b")
+        digest, _ = node.push_manifest("a/b", "v1", [b"layer"])
+        node.always = {}
+        for what in (f"blobs/{digest_of(b'layer')}", "manifests/v1", f"manifests/{digest}"):
+            path = f"/v2/a/b/{what}"
+            equal(said(node.request("DELETE", path, headers=basic("bob", "b"))), (403, "DENIED"), f"bob: {what}")
+            equal(node.get(path, **basic("bob", "b")).status, 200, f"{what} is still there")
+            equal(node.request("DELETE", path, headers=basic("alice", "a")).status, 202, f"alice: {what}")
+            equal(node.get(path, **basic("bob", "b")).status, 404, f"{what} is gone")
+
+
 def test_a_rule_for_a_name_like_one_of_docker_hub():
     """docker.io/app was looked up as docker.io/library/app, also where it is the mesh's own: its rule did not count."""
     words = 'own-names = "docker.io"\n[[access]]\nrepositories = "docker.io/app"\npush = ["alice"]\n'
@@ -355,7 +371,7 @@ def test_clients_by_certificate():
 def test_a_node_for_reading_and_tags_that_stay():
     """A mirror for the fleet takes no pushes; a release is what it was when it was released."""
     with Mesh(1, "--immutable-tags", "v*, stable/*:*") as mesh:
-        reader = mesh.add("--read-only", "true")
+        reader = mesh.add("--read-only", "true", "--deletes", "allow")
         mesh.settle()
         node = mesh[1]
         first, text = node.push_manifest("a/b", "v1", [b"one"])
@@ -367,6 +383,9 @@ def test_a_node_for_reading_and_tags_that_stay():
         moved = node.request("PUT", "/v2/a/b/manifests/v1", other.body, {"Content-Type": other.header("Content-Type")})
         equal(said(moved), (403, "DENIED"), "another one under the same tag")
         equal(node.get("/v2/a/b/manifests/v1").header("Docker-Content-Digest"), first, "the tag stands")
+        _, stable = node.push_manifest("stable/x", "latest", [b"one"])
+        moved = node.request("PUT", "/v2/stable/x/manifests/latest", stable + b" ", {"Content-Type": MANIFEST})
+        equal(said(moved), (403, "DENIED"), "any tag of a repository that a pattern names")
         equal(reader.get("/v2/a/b/manifests/v1").status, 200, "the reader gives it")
         blob = f"/v2/a/b/blobs/{digest_of(b'one')}"
         for method, path in (("POST", "/v2/a/b/blobs/uploads/"), ("PUT", "/v2/a/b/manifests/v9"),

@@ -375,25 +375,25 @@ def test_tags_with_rules_of_their_own():
         upstream = Upstream(mesh)
         try:
             config = os.path.join(mesh.root, "fastreg.toml")
-            rules = (("*/app:v*", "immutable"), ("*/mine/*:*", "never-upstream"), ("*/app:latest", "revalidate"))
+            rules = (("*/app:v*", "immutable"), ("*/mine/*:*", "never-upstream"), ("*/app:latest", "revalidate"),
+                     ("*/app:hourly", "1h"), ("*/app:lat*", "1h"))  # the first that fits counts
             with open(config, "w") as f:
-                f.write(f'upstream-url = "{upstream.url}"\n' + "".join(
+                f.write(f'upstream-url = "{upstream.url}"\nupstream-tag-ttl = "1s"\n' + "".join(
                     f'[[upstream-tags]]\ntags = "{tags}"\npolicy = "{policy}"\n' for tags, policy in rules))
             mesh.flags = ("--config", config)
             for _ in range(2):
                 mesh.add()
             mesh.settle()
-            one, _ = upstream.push_manifest("library/app", "v1", [b"one"])
-            upstream.push_manifest("library/app", "latest", [b"one"])
+            tags = ("v1", "hourly", "latest", "other")
+            [one] = {upstream.push_manifest("library/app", tag, [b"one"])[0] for tag in tags}
             upstream.push_manifest("mine/app", "v9", [b"not to be seen"])
             for node in mesh.nodes:
-                equal([pull(node, "library/app", tag)[0] for tag in ("v1", "latest")], [one, one], "the first")
-            two, _ = upstream.push_manifest("library/app", "v1", [b"two"])
-            upstream.push_manifest("library/app", "latest", [b"two"])
+                equal([pull(node, "library/app", tag)[0] for tag in tags], [one] * 4, "the first")
+            [two] = {upstream.push_manifest("library/app", tag, [b"two"])[0] for tag in tags}
             time.sleep(1.1)
             upstream.forget()
             for node in mesh.nodes:
-                equal([pull(node, "library/app", tag)[0] for tag in ("v1", "latest")], [one, two], "v1 stays")
+                equal([pull(node, "library/app", tag)[0] for tag in tags], [one, one, two, two], "two of them stay")
                 kept = node.get("/v2/mine/app/manifests/latest")
                 equal(kept.status, 404, "a name of the house")
                 check(b"upstream-tags" in kept.body, f"{kept.body!r}")

@@ -175,6 +175,17 @@ def test_a_registry_that_wants_tokens():
         equal(pull(mesh[1], "library/app", "v2")[0], other, "with a new token")
 
 
+def test_each_repository_has_a_token_of_its_own():
+    """A token opens one repository; who pulls two in turn does not ask for them again and again."""
+    with mirrored(1) as (mesh, upstream):
+        upstream.token = "a-token"
+        for tag in ("v1", "v2"):
+            for name in ("library/app", "team/of/other"):
+                digest, _ = upstream.push_manifest(name, tag, [os.urandom(1000)])
+                equal(pull(mesh[1], name, tag)[0], digest, f"{name}:{tag}")
+        equal(upstream.tokens, 2, "tokens")
+
+
 def test_a_token_is_replaced_before_it_ends():
     """One that ends on its way costs a refusal and two more questions."""
     with mirrored(1) as (mesh, upstream):

@@ -5,6 +5,7 @@ import http.client
 import http.server
 import json
 import os
+import re
 import socket
 import ssl
 import struct
@@ -42,13 +43,13 @@ class Gate(http.server.BaseHTTPRequestHandler):
             until(owner.gives_tokens, "what the test waits for, with a token asked for")
             if owner.login and self.headers.get("Authorization") != owner.login:
                 return self.small(401, "{}")
-            return self.small(200, json.dumps({"token": owner.token, "expires_in": owner.token_lives}))
+            return self.small(200, json.dumps({"token": self.new_token(), "expires_in": owner.token_lives}))
         with owner.lock:
             owner.asked.append((self.command, self.path))
         until(lambda: not owner.holds_back(self.path), "what the test waits for, with a request held back")
         if owner.away:
             return self.small(owner.away, "{}", {"Retry-After": owner.rest} if owner.rest else None)
-        if owner.token and self.headers.get("Authorization") != f"Bearer {owner.token}":
+        if owner.token and not self.has_token():
             realm = owner.realm or f"{owner.url}/token"
             if "Authorization" in self.headers and not owner.login:
                 realm = f"{owner.url}/none"  # as nvcr.io: where tokens are given it says to who shows none
@@ -69,6 +70,17 @@ class Gate(http.server.BaseHTTPRequestHandler):
                     return self.small(429, "{}", {"Retry-After": owner.rest} if owner.rest else None)
                 open_body.callback(owner.leave)
             return self.pass_on(owner, open_body)
+
+    def new_token(self):
+        """It opens what was asked for, and nothing else."""
+        asked = urllib.parse.parse_qs(urllib.parse.urlsplit(self.path).query)
+        return "~".join([self.server.owner.token, *asked.get("service", []), *asked.get("scope", [])])
+
+    def has_token(self):
+        shown = self.headers.get("Authorization", "").split("~")
+        name = re.match(r"/v2/(.+)/(manifests|blobs|tags|referrers)/", self.path)
+        return shown[:2] == [f"Bearer {self.server.owner.token}", "test"] and (
+            not name or f"repository:{name[1]}:pull" in shown)
 
     def pass_on(self, owner, open_body):
         onward = http.client.HTTPConnection("127.0.0.1", owner.port, timeout=30)

@@ -77,12 +77,13 @@ struct Twice : HttpReceiver {
     /// `other`: another one than the service itself, which is the proxy to it then.
     explicit Twice(const std::string& other = {})
         : site(other.empty() ? "http://127.0.0.1:" + std::to_string(service.port) : other) {}
-    /// Gives "hello" to whoever asks; never waits, for the loop is on this thread.
+    /// Gives "hello" to whoever asks, or first the redirect; never waits, for the loop is on this thread.
     void greet() {
         if (client < 0) client = ::accept4(service.fd, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
         char text[4096];
         if (client < 0 || ::read(client, text, sizeof text) <= 0) return;
-        const std::string_view answer = "HTTP/1.1 200 OK\r\nContent-Length: 5\r\nConnection: close\r\n\r\nhello";
+        const std::string head = sends_to.empty() ? "200 OK" : "307 On\r\nLocation: " + std::exchange(sends_to, {});
+        const std::string answer = "HTTP/1.1 " + head + "\r\nContent-Length: 5\r\nConnection: close\r\n\r\nhello";
         (void)!::write(client, answer.data(), answer.size());
         ::close(std::exchange(client, -1));
     }
@@ -91,7 +92,10 @@ struct Twice : HttpReceiver {
         if (calls.size() < 2) calls.push_back(http.send(request, *this));
         return true;
     }
-    void on_end(Status status) override { ended += status ? 1 : 0; }
+    void on_end(Status status) override {
+        ended += status ? 1 : 0;
+        if (!status) failed = status.error().code;
+    }
 
     uv::Loop loop;
     const Service service;
@@ -101,7 +105,9 @@ struct Twice : HttpReceiver {
     HttpRequest request{.url = site + "/v2/"};
     std::vector<std::unique_ptr<HttpCall>> calls;
     int client = -1;
+    std::string sends_to;
     int ended = 0;
+    std::optional<Errc> failed;
 };
 
 /// Answers each first request of a connection and resets it at the second one.
@@ -228,4 +234,21 @@ TEST_CASE("a registry behind a proxy on this machine is not on this machine") {
         return twice.ended == 2;
     }));
     CHECK(twice.near == Nearness::inside);
+}
+
+TEST_CASE("a redirect is checked anew, though the request began at the registry that the operator named") {
+    Twice twice("http://registry.example");
+    const ByProxy proxy("127.0.0.1", twice.service.port);
+    std::optional<Errc> wanted;
+    SUBCASE("to where layers lie") { twice.sends_to = "http://layers.example/blob"; }
+    SUBCASE("to a cloud's secrets") {
+        twice.sends_to = "http://169.254.169.254/latest";
+        wanted = Errc::permission_denied;
+    }
+    twice.calls.push_back(twice.http.send(twice.request, twice));
+    REQUIRE(test::until(twice.loop, [&] {
+        twice.greet();
+        return twice.ended > 0 || twice.failed;
+    }));
+    CHECK(twice.failed == wanted);
 }
