@@ -8,8 +8,10 @@ namespace fastreg::transport {
 namespace {
 
 /// A request that goes by TCP after RDMA failed it has an id of its own: its answers must not be taken for
-/// late ones of the first. Who is asked can tell from it which one that was.
+/// late ones of the first.
 constexpr RequestId kAgain = RequestId{1} << 63U;
+/// In a Cancel by TCP: all that was asked by RDMA. No request has the id 0, so none is asked again under this one.
+constexpr RequestId kAllByRdma = kAgain;
 
 RequestId plain(RequestId request) { return request & ~kAgain; }
 
@@ -27,11 +29,8 @@ class Router::FromTcp final : public DataHandler {
     void on_message(NodeId from, wire::TransferMessage message) override {
         if (auto* busy = std::get_if<wire::Busy>(&message)) busy->request = plain(busy->request);
         if (auto* absent = std::get_if<wire::NotHere>(&message)) absent->request = plain(absent->request);
-        // The word that the first was given up goes by RDMA, and may never come: it would keep its upload slot.
-        if (const auto* get = std::get_if<wire::GetChunk>(&message); get != nullptr && (get->request & kAgain) != 0) {
-            const RequestId first = plain(get->request);
-            if (r_.asked_by_rdma_.erase({from, first}) != 0) r_.handler_.on_message(from, wire::Cancel{first});
-        }
+        const auto* cancel = std::get_if<wire::Cancel>(&message);
+        if (cancel != nullptr && cancel->request == kAllByRdma) return r_.cancel_asked_by_rdma(from);
         r_.handler_.on_message(from, std::move(message));
     }
     void on_fetch_done(NodeId from, RequestId request, FetchEnd end) override {
@@ -138,6 +137,8 @@ class Router::FromRdma final : public rdma::RdmaEvents {
         Peer& state = r_.peers_[peer];
         const bool was_up = std::exchange(state.rdma_up, false);
         state.connecting = false;
+        // Over a silent fabric the peer hears nothing of this end, and what hangs there would keep its upload slots.
+        if (was_up && !orderly && state.tcp_up) r_.tcp_->send(peer, {}, wire::Cancel{kAllByRdma});
         if (!std::exchange(state.end_told, false) && !orderly) {
             r_.blame_rdma(peer, state, why, was_up);
         } else if (!state.tcp_up && state.retry_at <= r_.options_.now()) {
@@ -250,6 +251,18 @@ void Router::lose_fetches(NodeId from) {
         by_rdma_.erase(request);
         retried_.erase(request);
         handler_.on_fetch_done(from, request, FetchEnd::link_lost);
+    }
+}
+
+/// The last first: those that wait for a slot are not begun when an earlier one ends.
+void Router::cancel_asked_by_rdma(NodeId asker) {
+    std::vector<RequestId> given_up;
+    for (auto asked = asked_by_rdma_.rbegin(); asked != asked_by_rdma_.rend(); ++asked) {
+        if (asked->first == asker) given_up.push_back(asked->second);
+    }
+    for (const RequestId request : given_up) {
+        asked_by_rdma_.erase({asker, request});
+        handler_.on_message(asker, wire::Cancel{request});
     }
 }
 

@@ -123,6 +123,7 @@ class Router final : public DataTransport {
     void note_lost(NodeId peer, const std::string& why);
     void keep_alive(const FetchOrder& order);
     void lose_fetches(NodeId from);
+    void cancel_asked_by_rdma(NodeId asker);
     void blame_rdma(NodeId peer, Peer& state, const std::string& why, bool was_up);
 
     DataHandler& handler_;

@@ -143,18 +143,26 @@ TEST_CASE("a chunk that RDMA failed is asked by TCP at once, under an id of its 
     rig.router.rdma_events().on_fetch_done(node(2), 1, FetchEnd::all_sent_to_sink);  // late: nobody is told twice
 }
 
-TEST_CASE("a chunk that is asked again by TCP ends the request that a silent fabric holds") {
-    // Eight of these kept all upload slots, and the asker had no byte for 3.9 s.
-    Rig rig;
-    rig.all_up();
-    rig.router.rdma_events().on_message(node(2), wire::GetChunk{1, some_digest(), 1, 0, true});
-    rig.router.tcp_events().on_message(node(2), wire::GetChunk{1 | kAgain, some_digest(), 1, 0, true});
-    REQUIRE(rig.events.messages.size() == 3);
-    CHECK(std::get<wire::Cancel>(rig.events.messages[1]).request == 1);
-    CHECK(std::get<wire::GetChunk>(rig.events.messages[2]).request == (1 | kAgain));
-    rig.router.rdma_events().on_message(node(2), wire::Cancel{1});  // late: nobody is told twice
-    rig.router.tcp_events().on_message(node(2), wire::GetChunk{2 | kAgain, some_digest(), 1, 0, true});  // had no slot
-    CHECK(rig.events.messages.size() == 4);
+TEST_CASE("who gives up a silent fabric says so by TCP, and what hangs in it frees its upload slots") {
+    // Also chunks that had arrived: their source never heard so. Those by TCP waited behind them, 3.9 s without a byte.
+    Rig asker;
+    asker.all_up();
+    asker.router.rdma_events().on_link_down(node(2), "no chunk came", false);
+    REQUIRE(asker.tcp.sent.size() == 1);
+
+    Rig source;
+    source.all_up();
+    rdma::RdmaEvents& by_rdma = source.router.rdma_events();
+    for (RequestId i = 1; i <= 2; ++i) by_rdma.on_message(node(2), wire::GetChunk{i, some_digest(), 1, 0, false});
+    by_rdma.on_message(node(3), wire::GetChunk{3, some_digest(), 1, 0, false});
+    source.events.messages.clear();
+    source.router.tcp_events().on_message(node(2), asker.tcp.sent.front());
+    by_rdma.on_message(node(2), wire::Cancel{1});  // late: nobody is told twice
+    REQUIRE(source.events.messages.size() == 2);
+    CHECK(std::get<wire::Cancel>(source.events.messages[0]).request == 2);
+    CHECK(std::get<wire::Cancel>(source.events.messages[1]).request == 1);
+    source.router.serve({node(3), 3, nullptr, 0, 1, false});
+    CHECK(source.rdma.served == std::vector<RequestId>{3});  // another node's goes on
 }
 
 TEST_CASE("what the peer refuses or this node cancels is no failure of RDMA") {
