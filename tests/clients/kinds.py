@@ -103,7 +103,8 @@ class Hub:
         with Mesh(0) as mesh:
             config = os.path.join(mesh.root, "fastreg.toml")
             with open(config, "w") as f:
-                f.write(f'upstream-url = "{self.upstream.url}"\n[[upstream]]\nurl = "{self.upstream.url}"\n'
+                f.write(f'upstream-url = "{self.upstream.url}"\nupstream-tag-ttl = "1s"\n'
+                        f'[[upstream]]\nurl = "{self.upstream.url}"\n'
                         f'registry = "docker.io"\nca-file = "{self.papers.at("ca.pem")}"\n')
             mesh.flags = ("--config", config)
             for _ in range(2):

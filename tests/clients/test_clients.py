@@ -22,6 +22,12 @@ def run(*command, env=None, timeout=180, **more):
     return done.stdout
 
 
+def settings(name, node):
+    """The text of configs/clients/NAME, for a node at another port."""
+    with open(os.path.join(ROOT, "configs", "clients", name)) as f:
+        return f.read().replace("127.0.0.1:8080", node.ready["http"])
+
+
 class Image:
     """An OCI layout of this machine's own files, and what must come back of it."""
 
@@ -86,7 +92,10 @@ def test_buildah_and_podman():
         name = f"{mesh[1].ready['http']}/team/built:v1"
         run("buildah", *store(1), "push", "--tls-verify=false", ids[0]["id"], name, env={"TMPDIR": mesh.root})
         pulled = f"{mesh[3].ready['http']}/team/built:v1"
-        run("podman", *store(2), "pull", "--tls-verify=false", pulled, env={"TMPDIR": mesh.root})
+        config = os.path.join(mesh.root, "registries.conf")
+        with open(config, "w") as f:
+            f.write(settings("podman-registries.conf", mesh[3]))
+        run("podman", *store(2), "pull", pulled, env={"TMPDIR": mesh.root, "CONTAINERS_REGISTRIES_CONF": config})
         shown = json.loads(run("podman", *store(2), "inspect", pulled))[0]
         with open(image.blob(image.content["config"]["digest"])) as f:
             wanted = json.load(f)["rootfs"]["diff_ids"]
@@ -162,11 +171,18 @@ def test_containerd():
         image = Image(mesh.root, salt="containerd")
         push_with_skopeo(mesh, image)
         name = f"{mesh[3].ready['http']}/team/app:v1"
-        run(*ctr, "content", "fetch", "--plain-http", name)
+        hosts = os.path.join(mesh.root, "certs.d")
+        for node in mesh.nodes:
+            os.makedirs(f"{hosts}/{node.ready['http']}")
+            with open(f"{hosts}/{node.ready['http']}/hosts.toml", "w") as f:
+                f.write(settings("containerd-hosts.toml", node))
+        check("none has asked the node" in mesh[3].cli("doctor", code=None).stdout, "the doctor knows of no client")
+        run(*ctr, "content", "fetch", "--hosts-dir", hosts, name)
         content_is(ctr, image)
+        check("containerd asked the node" in mesh[3].cli("doctor", code=None).stdout, "and now of this one")
         pushed = f"{mesh[1].ready['http']}/team/again:v1"
         run(*ctr, "images", "tag", name, pushed)
-        run(*ctr, "images", "push", "--plain-http", pushed)
+        run(*ctr, "images", "push", "--hosts-dir", hosts, pushed)
         out = os.path.join(mesh.root, "out")
         run("skopeo", "copy", "--src-tls-verify=false",
             f"docker://{mesh[3].ready['http']}/team/again:v1", f"oci:{out}:v1")

@@ -9,13 +9,14 @@ import os
 import shutil
 import subprocess
 import sys
+import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from debian13 import newer_dockerd  # noqa: E402
 from kinds import hub  # noqa: E402
-from test_clients import containerd, dockerd, run  # noqa: E402
-from test_mirrors import settings  # noqa: E402
+from test_clients import containerd, dockerd, run, settings  # noqa: E402
 from harness import Failure, check, equal, run_cases, until  # noqa: E402
+from test_metrics import count  # noqa: E402
 
 
 def turns(mesh):
@@ -27,7 +28,9 @@ def turns(mesh):
     size = sum(int(HUB.upstream.head(path).header("Content-Length")) for path in asked)
     check(size < sent < size * 1.01 + 100_000, f"blobs of {size} bytes took {sent} from the registry")
     HUB.upstream.away = 503
+    time.sleep(1.1)  # no tag is fresh any more
     yield mesh[2], "from another node"
+    check(count(mesh[2], 'fastreg_tag_resolve_total{result="stale"}') > 0, "tags were given as they were")
     yield mesh[1], "warm"
 
 

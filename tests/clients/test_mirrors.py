@@ -8,18 +8,12 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from debian13 import newer_dockerd  # noqa: E402
-from test_clients import ROOT, Image, containerd, content_is, dockerd, run  # noqa: E402
+from test_clients import Image, containerd, content_is, dockerd, run, settings  # noqa: E402
 from harness import Mesh, check, equal, run_cases, until  # noqa: E402
 from papers import Papers  # noqa: E402
 from upstream import Upstream, once  # noqa: E402
 
 NAME = "docker.io/library/app:v1"
-
-
-def settings(name, node):
-    """The text of configs/clients/NAME, for a node at another port."""
-    with open(os.path.join(ROOT, "configs", "clients", name)) as f:
-        return f.read().replace("127.0.0.1:8080", node.ready["http"])
 
 
 @contextlib.contextmanager
