@@ -337,6 +337,15 @@ def test_a_registry_that_never_answers():
         until(lambda: mesh[2].get(blob).body == layer, "it is there for who asks again")
 
 
+def test_the_deadline_is_the_operators():
+    with mirrored(1, "--upstream-timeout", "2s") as (mesh, upstream):
+        upstream.silent = True
+        begin = time.monotonic()
+        equal(mesh[1].get("/v2/library/none/manifests/v1").status, 503, "the client is sent on")
+        took = time.monotonic() - begin
+        check(1.5 < took < 3, f"after {took:.1f} s")
+
+
 def test_a_tag_moves():
     """After its time a tag is looked at again, by a question that costs no pull; the new image is everywhere."""
     with mirrored(2, "--upstream-tag-ttl", "1s") as (mesh, upstream):
