@@ -176,7 +176,7 @@ struct Http::Impl::Transfer {
         set(CURLOPT_CONNECTTIMEOUT_MS, ms);
         set(CURLOPT_TIMEOUT_MS, static_cast<long>(millis_of(request.whole)));
         set(CURLOPT_LOW_SPEED_LIMIT, kBytesASecondMin);
-        set(CURLOPT_LOW_SPEED_TIME, std::max(1L, ms / 1000));
+        set(CURLOPT_LOW_SPEED_TIME, std::max(1L, (ms + 500) / 1000));  // it knows whole seconds only
         // The directory of the system's authorities is looked at as well.
         if (!owner.ca_file.empty()) set(CURLOPT_CAINFO, owner.ca_file.c_str());
         set(CURLOPT_ERRORBUFFER, said.data());
