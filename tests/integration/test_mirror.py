@@ -380,6 +380,12 @@ def test_one_question_for_the_whole_mesh():
 
 
 def test_tags_with_rules_of_their_own():
+    """Beside a short and a long upstream-tag-ttl, so that no rule passes by doing what all tags do."""
+    tags_with_rules("1s", others_move=True)
+    tags_with_rules("1h", others_move=False)
+
+
+def tags_with_rules(ttl, others_move):
     with Mesh(0) as mesh:
         upstream = Upstream(mesh)
         try:
@@ -387,7 +393,7 @@ def test_tags_with_rules_of_their_own():
             rules = (("*/app:v*", "immutable"), ("*/mine/*:*", "never-upstream"), ("*/app:latest", "revalidate"),
                      ("*/app:hourly", "1h"), ("*/app:lat*", "1h"))  # the first that fits counts
             with open(config, "w") as f:
-                f.write(f'upstream-url = "{upstream.url}"\nupstream-tag-ttl = "1s"\n' + "".join(
+                f.write(f'upstream-url = "{upstream.url}"\nupstream-tag-ttl = "{ttl}"\n' + "".join(
                     f'[[upstream-tags]]\ntags = "{tags}"\npolicy = "{policy}"\n' for tags, policy in rules))
             mesh.flags = ("--config", config)
             for _ in range(2):
@@ -402,7 +408,8 @@ def test_tags_with_rules_of_their_own():
             time.sleep(1.1)
             upstream.forget()
             for node in mesh.nodes:
-                equal([pull(node, "library/app", tag)[0] for tag in tags], [one, one, two, two], "two of them stay")
+                equal([pull(node, "library/app", tag)[0] for tag in tags],
+                      [one, one, two, two if others_move else one], f"{tags} beside {ttl}")
                 kept = node.get("/v2/mine/app/manifests/latest")
                 equal(kept.status, 404, "a name of the house")
                 check(b"upstream-tags" in kept.body, f"{kept.body!r}")
