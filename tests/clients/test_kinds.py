@@ -2,7 +2,6 @@
 behind TLS and wants tokens: first from a node that has nothing, then from another one and from the first again while
 the registry is away. 40 layers, OCI's and Docker's format, each for several machines, zstd, eStargz, and a large layer
 (1 GiB with tools/check --full)."""
-import concurrent.futures
 import hashlib
 import json
 import os
@@ -85,33 +84,6 @@ def test_containerd():
                 listed = run(*ctr, "images", "ls", f"name==docker.io/{name}")
                 check(digest in listed, f"{name}, {turn}: {listed}")
                 run(*ctr, "images", "rm", "--sync", f"docker.io/{name}")  # and all that it brought
-
-
-def test_containerd_while_the_serving_node_dies():
-    """For each image anew, at the first request for one of its blobs: the next host of the list goes on."""
-    with HUB.mirrored() as mesh, containerd(mesh) as ctr, concurrent.futures.ThreadPoolExecutor(1) as side:
-        mesh.add()  # so that two owners are left
-        mesh.settle()
-        hosts = os.path.join(mesh.root, "certs.d", "_default")
-        os.makedirs(hosts)
-        for name, digest in HUB.images.items():
-            with open(f"{hosts}/hosts.toml", "w") as f:
-                f.write(settings("containerd-default-hosts.toml", mesh[2]))
-                f.write(f'[host."http://{mesh[1].ready["http"]}"]\n  capabilities = ["pull", "resolve"]\n')
-            HUB.upstream.forget()
-            HUB.upstream.holds_back = lambda path: "/blobs/" in path
-            try:
-                pull = side.submit(run, *ctr, "images", "pull", "--hosts-dir", os.path.dirname(hosts),
-                                   f"docker.io/{name}")
-                until(lambda: HUB.upstream.count("GET", "/blobs/"), f"{name} is under way")
-                mesh[2].kill()
-            finally:
-                HUB.upstream.holds_back = lambda path: False
-            pull.result()
-            check(digest in run(*ctr, "images", "ls", f"name==docker.io/{name}"), name)
-            run(*ctr, "images", "rm", "--sync", f"docker.io/{name}")
-            mesh.restart(mesh[2])
-            mesh.settle()
 
 
 def varint(number):

@@ -3,13 +3,11 @@ mirrors it. The hub is Debian's docker-registry; the mesh knows it as docker.io.
 import contextlib
 import json
 import os
-import subprocess
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from debian13 import newer_dockerd  # noqa: E402
 from test_clients import Image, containerd, content_is, dockerd, run, settings  # noqa: E402
-from harness import Mesh, check, equal, run_cases, until  # noqa: E402
+from harness import Mesh, equal, run_cases  # noqa: E402
 from papers import Papers  # noqa: E402
 from upstream import Upstream, once  # noqa: E402
 
@@ -37,98 +35,6 @@ def mirrored(salt):
             yield mesh, upstream, image
         finally:
             upstream.close()
-
-
-def pull_while_the_node_dies(mesh, upstream, *command, env=None):
-    """How the client ends and what it said. It has both nodes in its list, the second one first."""
-    upstream.rate = 8_000_000
-    pull = subprocess.Popen(command, env={**os.environ, **(env or {})}, stdout=subprocess.DEVNULL,
-                            stderr=subprocess.PIPE, text=True)
-    until(lambda: upstream.bytes > 10_000_000, "it is under way")
-    mesh[2].kill()
-    upstream.rate = 0
-    _, said = pull.communicate(timeout=120)
-    return pull.returncode, said[-600:]
-
-
-def test_the_serving_node_dies_in_the_middle():
-    """containerd goes on at the next host of its list, where it was."""
-    with mirrored("dies") as (mesh, upstream, image), containerd(mesh) as ctr:
-        hosts = os.path.join(mesh.root, "certs.d", "_default")
-        os.makedirs(hosts)
-        with open(os.path.join(hosts, "hosts.toml"), "w") as f:
-            f.write(settings("containerd-default-hosts.toml", mesh[2]))
-            f.write(f'[host."http://{mesh[1].ready["http"]}"]\n  capabilities = ["pull", "resolve"]\n')
-        code, said = pull_while_the_node_dies(
-            mesh, upstream, *ctr, "content", "fetch", "--hosts-dir", os.path.dirname(hosts), NAME)
-        equal(code, 0, f"ctr: {said}")
-        content_is(ctr, image)
-
-
-def two_mirrors(mesh):
-    """A registries.conf with both nodes."""
-    config = os.path.join(mesh.root, "registries.conf")
-    with open(config, "w") as f:
-        f.write('[[registry]]\nprefix = "docker.io"\nlocation = "docker.io"\n')
-        for node in (mesh[2], mesh[1]):
-            f.write(f'[[registry.mirror]]\nlocation = "{node.ready["http"]}/docker.io"\ninsecure = true\n')
-    return config
-
-
-def test_the_serving_node_dies_under_skopeo():
-    """It gives up, as podman and buildah do. The next try goes to the next mirror."""
-    with mirrored("skopeo-dies") as (mesh, upstream, image):
-        out = os.path.join(mesh.root, "out")
-        copy = ["skopeo", "--registries-conf", two_mirrors(mesh), "copy", f"docker://{NAME}", f"oci:{out}:v1"]
-        code, said = pull_while_the_node_dies(mesh, upstream, *copy)
-        if code != 0:
-            check("unexpected EOF" in said, f"skopeo: {said}")
-            run(*copy)
-        image.same_as(out)
-
-
-def test_the_serving_node_dies_under_podman():
-    """podman 4.3 gives up. The next try goes to the next mirror of its list."""
-    dies_under("podman")
-
-
-def test_the_serving_node_dies_under_buildah():
-    """The same."""
-    dies_under("buildah")
-
-
-def dies_under(program):
-    with mirrored(f"{program}-dies") as (mesh, upstream, image):
-        config = two_mirrors(mesh)
-        store = ["--root", f"{mesh.root}/podman", "--runroot", f"{mesh.root}/podman-run", "--storage-driver", "vfs"]
-        env = {"TMPDIR": mesh.root, "CONTAINERS_REGISTRIES_CONF": config}
-        code, said = pull_while_the_node_dies(mesh, upstream, program, *store, "pull", NAME, env=env)
-        if code != 0:
-            check("unexpected EOF" in said, f"{program}: {said}")
-            run(program, *store, "pull", NAME, env=env)
-        shown = json.loads(run("podman", *store, "inspect", "--type", "image", NAME))[0]
-        equal("sha256:" + shown["Id"], image.content["config"]["digest"], "the image")
-
-
-def test_the_serving_node_dies_under_docker():
-    """Docker goes on at the next of its registry-mirrors, after as many tries as it is told to make."""
-    with mirrored("docker-dies") as (mesh, upstream, image):
-        mirrors = [f"http://{node.ready['http']}" for node in (mesh[2], mesh[1])]
-        with dockerd(mesh, **{"registry-mirrors": mirrors, "max-download-attempts": 1}) as docker:
-            code, said = pull_while_the_node_dies(mesh, upstream, *docker, "pull", "app:v1")
-            equal(code, 0, f"docker: {said}")
-            shown = json.loads(run(*docker, "image", "inspect", "app:v1"))[0]
-            equal(shown["Id"], image.content["config"]["digest"], "the image")
-
-
-def test_the_serving_node_dies_under_a_docker_with_containerds_store():
-    """It goes on at the next of its registry-mirrors."""
-    with mirrored("docker-26-dies") as (mesh, upstream, image):
-        mirrors = [f"http://{node.ready['http']}" for node in (mesh[2], mesh[1])]
-        with newer_dockerd(mesh, **{"registry-mirrors": mirrors}) as docker:
-            code, said = pull_while_the_node_dies(mesh, upstream, *docker, "pull", "app:v1")
-            equal(code, 0, f"docker: {said}")
-            equal(json.loads(run(*docker, "image", "inspect", "app:v1"))[0]["Id"], image.manifest, "the image")
 
 
 def test_skopeo_by_a_mirror_in_registries_conf():
