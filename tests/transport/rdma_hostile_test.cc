@@ -192,7 +192,8 @@ TEST_CASE("a hundred peers that greet at the same moment are all let in") {
     RdmaWorld world;
     RdmaNode& holder = world.add(200);
     std::vector<RdmaNode*> fleet;
-    for (unsigned n = 1; n <= 100; ++n) fleet.push_back(&world.add(n));
+    const auto one_slot = [](Engine::Options& options) { options.landing_slots = options.source_slots = 1; };
+    for (unsigned n = 1; n <= 100; ++n) fleet.push_back(&world.add(n, one_slot));  // the usual pools would be 9 GiB
     for (RdmaNode* node : fleet) node->engine->connect(node->now, holder.id, holder.address);
     world.pump();
     for (const RdmaNode* node : fleet) {
