@@ -151,7 +151,7 @@ TEST_CASE("announcements survive broken links") {
     }
 }
 
-TEST_CASE("fifty thousand blobs are told once") {
+TEST_CASE("fifty thousand blobs are told once" * doctest::test_suite("long")) {
     // A flapping member or a comparison must not send a whole node's content again.
     Net net(6);
     for (std::uint64_t n = 0; n < 3; ++n) net.start(n);

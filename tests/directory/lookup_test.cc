@@ -109,7 +109,7 @@ TEST_CASE("no owner answers: the error says who was asked") {
     CHECK(why.what.find("n1") != std::string::npos);
 }
 
-TEST_CASE("near holders come first and at most fifty are named") {
+TEST_CASE("near holders come first and at most fifty are named" * doctest::test_suite("long")) {
     // Bytes between zones cost money; a list of ten thousand holders helps nobody.
     Net net(8);
     for (std::uint64_t n = 0; n < 80; ++n) net.start(n, n % 3 == 0 ? "here" : "there");
@@ -128,7 +128,7 @@ TEST_CASE("near holders come first and at most fifty are named") {
     }
 }
 
-TEST_CASE("other askers are told of other holders of a popular blob") {
+TEST_CASE("other askers are told of other holders of a popular blob" * doctest::test_suite("long")) {
     // Else ten thousand nodes would all ask the same fifty.
     Net net(10);
     for (std::uint64_t n = 0; n < 81; ++n) net.start(n);

@@ -67,7 +67,7 @@ TEST_CASE("a node without seeds finds the mesh again through the peers it knew")
     CHECK(*took < 10s);
 }
 
-TEST_CASE("a lossy network with nodes that pause kills nobody") {
+TEST_CASE("a lossy network with nodes that pause kills nobody" * doctest::test_suite("long")) {
     // A full disk, a swap storm or a busy switch must not look like death: owners would move for nothing.
     NetOptions net;
     net.loss = 0.05;

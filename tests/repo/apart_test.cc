@@ -21,7 +21,8 @@ TEST_CASE("an owner that copies the shard still does not count for a write") {
     survives(new_owner_copies_still);
 }
 
-TEST_CASE("the word of an owner that does not count the new one makes that one no reader") {
+TEST_CASE("the word of an owner that does not count the new one makes that one no reader" *
+          doctest::test_suite("long")) {
     // What is acknowledged behind the back of the new owner is never in its copy.
     survives(heard_who_has_not_heard);
 }
@@ -31,7 +32,8 @@ TEST_CASE("a node that has met one of two others does not read alone (seed 266)"
     survives(met_one_of_two);
 }
 
-TEST_CASE("a node that stood still for longer than its grace does not answer as the owner it was") {
+TEST_CASE("a node that stood still for longer than its grace does not answer as the owner it was" *
+          doctest::test_suite("long")) {
     // A machine that was suspended for some minutes wakes up with all it knew, and none of it is true.
     survives(stood_still);
 }

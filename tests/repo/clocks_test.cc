@@ -70,7 +70,8 @@ TEST_CASE("two halves of which one has its clock a year ahead end with one tag, 
     }
 }
 
-TEST_CASE("a node whose clock is hours behind can leave, though it keeps tombstones that the others dropped") {
+TEST_CASE("a node whose clock is hours behind can leave, though it keeps tombstones that the others dropped" *
+          doctest::test_suite("long")) {
     // They refuse those as too old, so the sums of the shard never matched.
     for (const bool others_have_rows : {true, false}) {
         CAPTURE(others_have_rows);

@@ -36,7 +36,7 @@ TEST_CASE("a tag that was deleted while a node was away for days does not come b
     }
 }
 
-TEST_CASE("who joined while a node was away for days is not given what was deleted") {
+TEST_CASE("who joined while a node was away for days is not given what was deleted" * doctest::test_suite("long")) {
     // It cannot know: it was told of the tag neither when it was there nor when it went.
     for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(6); ++seed) {
         CAPTURE(seed);
@@ -61,7 +61,7 @@ TEST_CASE("who joined while a node was away for days is not given what was delet
     }
 }
 
-TEST_CASE("a mesh that was switched off for days has all that it had") {
+TEST_CASE("a mesh that was switched off for days has all that it had" * doctest::test_suite("long")) {
     // Nobody was there to delete anything, and nobody's rows are worth less than those of another.
     for (const std::uint64_t nodes : {3, 5}) {
         for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(4); ++seed) {
@@ -86,7 +86,8 @@ TEST_CASE("a mesh that was switched off for days has all that it had") {
     }
 }
 
-TEST_CASE("two of three were away for days: what the third deleted is gone, and what it missed is there") {
+TEST_CASE("two of three were away for days: what the third deleted is gone, and what it missed is there" *
+          doctest::test_suite("long")) {
     for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(6); ++seed) {
         CAPTURE(seed);
         Days days(seed, 3);
@@ -148,7 +149,8 @@ TEST_CASE("an old copy of a disk is put back meanwhile: it does not speak for wh
     days.all_tell({kGone, kStays, kLate});
 }
 
-TEST_CASE("all owners of a repository were away for days: those who took their places cannot say that it is gone") {
+TEST_CASE("all owners of a repository were away for days: those who took their places cannot say that it is gone" *
+          doctest::test_suite("long")) {
     // They have owned it for days, and never knew what was in it.
     for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(2); ++seed) {
         CAPTURE(seed);
@@ -164,7 +166,8 @@ TEST_CASE("all owners of a repository were away for days: those who took their p
     }
 }
 
-TEST_CASE("wrong clocks let nothing go, and those that were not behind bring nothing back") {
+TEST_CASE("wrong clocks let nothing go, and those that were not behind bring nothing back" *
+          doctest::test_suite("long")) {
     const std::pair<std::int64_t, std::int64_t> clocks[] = {
         {0, kYearMs}, {0, -kYearMs}, {kYearMs, 0}, {-kYearMs, 0}, {kYearMs, kYearMs}, {-kYearMs, -kYearMs}};
     for (const auto& [then, now] : clocks) {
@@ -217,7 +220,8 @@ TEST_CASE("clocks of all others are wrong while a node is away for minutes: noth
     }
 }
 
-TEST_CASE("a node that ran on alone for days, cut off, does not bring back what was deleted") {
+TEST_CASE("a node that ran on alone for days, cut off, does not bring back what was deleted" *
+          doctest::test_suite("long")) {
     for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(2); ++seed) {
         CAPTURE(seed);
         Days days(seed, 4);
@@ -249,7 +253,7 @@ TEST_CASE("a node that ran on alone for days, cut off, does not bring back what 
     }
 }
 
-TEST_CASE("power goes while a node is away for days: who was there knows it still") {
+TEST_CASE("power goes while a node is away for days: who was there knows it still" * doctest::test_suite("long")) {
     for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(2); ++seed) {
         CAPTURE(seed);
         Days days(seed, 4);
@@ -269,7 +273,7 @@ TEST_CASE("power goes while a node is away for days: who was there knows it stil
     }
 }
 
-TEST_CASE("a node that dies while it looks for what was deleted looks again") {
+TEST_CASE("a node that dies while it looks for what was deleted looks again" * doctest::test_suite("long")) {
     for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(4); ++seed) {
         CAPTURE(seed);
         Days days(seed, 3);
@@ -310,7 +314,8 @@ TEST_CASE("the delete of a row that was written long ago is remembered as long a
     for (std::uint64_t n = 0; n < 3; ++n) CHECK(row_at(n).empty());
 }
 
-TEST_CASE("a former owner does not keep what was deleted for as long as one new owner has a disk that takes nothing") {
+TEST_CASE("a former owner does not keep what was deleted for as long as one new owner has a disk that takes nothing" *
+          doctest::test_suite("long")) {
     // It waited for that one, still had the row when the tombstone was gone everywhere, and gave it to all.
     for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(3); ++seed) {
         CAPTURE(seed);

@@ -10,7 +10,8 @@ using namespace fastreg;
 using namespace fastreg::repo;
 using namespace fastreg::repo::test;
 
-TEST_CASE("a row of a writer whose clock is behind is not taken for older than the days that its owners were away") {
+TEST_CASE("a row of a writer whose clock is behind is not taken for older than the days that its owners were away" *
+          doctest::test_suite("long")) {
     // Its stamp is old, and it is new: the one that stayed never had it, and nobody deleted it.
     for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(4); ++seed) {
         CAPTURE(seed);
@@ -50,7 +51,8 @@ TEST_CASE("an owner whose copy did not reach its disk does not speak of the time
     }
 }
 
-TEST_CASE("a copy that breaks off while a node doubts what it brought is begun anew with whoever is there") {
+TEST_CASE("a copy that breaks off while a node doubts what it brought is begun anew with whoever is there" *
+          doctest::test_suite("long")) {
     enum class Falls { dead, silent, silent_and_back };
     for (const auto falls : {Falls::dead, Falls::silent, Falls::silent_and_back}) {
         for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(3); ++seed) {
@@ -113,7 +115,8 @@ TEST_CASE("a copy that breaks off while a node doubts what it brought is begun a
     }
 }
 
-TEST_CASE("an owner that could tell, and is out of reach, is not waited for longer than ten minutes") {
+TEST_CASE("an owner that could tell, and is out of reach, is not waited for longer than ten minutes" *
+          doctest::test_suite("long")) {
     // Others reach it; who was away does not. What it kept safe alone is needed.
     for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(3); ++seed) {
         CAPTURE(seed);
@@ -142,7 +145,8 @@ TEST_CASE("an owner that could tell, and is out of reach, is not waited for long
     }
 }
 
-TEST_CASE("an owner that lost its place and has it again does not speak of the time between") {
+TEST_CASE("an owner that lost its place and has it again does not speak of the time between" *
+          doctest::test_suite("long")) {
     // It kept its old rows all the while, or dropped them: what was written meanwhile it never had.
     for (const Duration keeps : {Duration(600s), Duration(24h)}) {
         for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(3); ++seed) {
@@ -179,7 +183,8 @@ TEST_CASE("an owner that lost its place and has it again does not speak of the t
     }
 }
 
-TEST_CASE("an owner that refused a write, because its own clock was behind, has the row soon, and speaks of it") {
+TEST_CASE("an owner that refused a write, because its own clock was behind, has the row soon, and speaks of it" *
+          doctest::test_suite("long")) {
     for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(4); ++seed) {
         CAPTURE(seed);
         Days days(seed, 3);
@@ -225,7 +230,8 @@ TEST_CASE("an owner whose disk was set back to a copy of an hour before does not
     }
 }
 
-TEST_CASE("two owners were off together for days: in any order, with clocks minutes apart, nothing goes or returns") {
+TEST_CASE("two owners were off together for days: in any order, with clocks minutes apart, nothing goes or returns" *
+          doctest::test_suite("long")) {
     constexpr std::int64_t kMinutes = 5LL * 60 * 1000;
     const std::array<std::array<std::int64_t, 3>, 4> clocks{
         {{0, 0, 0}, {kMinutes, -kMinutes, 0}, {-kMinutes, kMinutes, 0}, {0, kMinutes, -kMinutes}}};
@@ -265,7 +271,8 @@ TEST_CASE("two owners were off together for days: in any order, with clocks minu
     }
 }
 
-TEST_CASE("two owners were off together for days, and the one that stayed is off when they are back: nothing goes") {
+TEST_CASE("two owners were off together for days, and the one that stayed is off when they are back: nothing goes" *
+          doctest::test_suite("long")) {
     // What it deleted comes back: nobody is there to say so, and it is given up after its grace.
     for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(4); ++seed) {
         CAPTURE(seed);
@@ -294,7 +301,8 @@ TEST_CASE("two owners were off together for days, and the one that stayed is off
     }
 }
 
-TEST_CASE("all owners of a repository were off together for days: nothing goes, of theirs and of their successors") {
+TEST_CASE("all owners of a repository were off together for days: nothing goes, of theirs and of their successors" *
+          doctest::test_suite("long")) {
     for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(4); ++seed) {
         CAPTURE(seed);
         Days days(seed, 7);

@@ -102,7 +102,8 @@ TEST_CASE("who no longer owns a repository gives it away and then drops it") {
     for (int i = 0; i < 60; ++i) CHECK(net.value(0, "app" + std::to_string(i), "t/v") == "x");
 }
 
-TEST_CASE("who no longer owns a repository keeps it while the disks of the new owners are full") {
+TEST_CASE("who no longer owns a repository keeps it while the disks of the new owners are full" *
+          doctest::test_suite("long")) {
     // Rows counted as given away once they were sent, and after ten minutes they were nowhere.
     Net net(4);
     for (std::uint64_t n = 0; n < 3; ++n) net.start(n);

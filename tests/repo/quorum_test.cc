@@ -406,7 +406,7 @@ TEST_CASE("after a clock was put right again its node writes at once, and replac
     }
 }
 
-TEST_CASE("a delete hides everywhere and stays hidden") {
+TEST_CASE("a delete hides everywhere and stays hidden" * doctest::test_suite("long")) {
     Options options;
     options.compare_interval = 600s;  // days of virtual time pass
     options.tombstone_keep_ms = 24ULL * 3600 * 1000;
@@ -434,7 +434,8 @@ TEST_CASE("a delete hides everywhere and stays hidden") {
     CHECK(net.value(0, "app", "t/b") == "2");
 }
 
-TEST_CASE("what is known of other registries goes with time, from all owners, and nothing else does") {
+TEST_CASE("what is known of other registries goes with time, from all owners, and nothing else does" *
+          doctest::test_suite("long")) {
     // It stayed for ever: a mesh that builds with new images every day grew without end.
     Options options;
     options.compare_interval = 600s;

@@ -7,7 +7,8 @@ using namespace fastreg;
 using namespace fastreg::repo;
 using namespace fastreg::repo::test;
 
-TEST_CASE("one owner is down and another one's disk is lost: the old tag does not come back") {
+TEST_CASE("one owner is down and another one's disk is lost: the old tag does not come back" *
+          doctest::test_suite("long")) {
     // The third one missed the last write. Whoever takes the lost one's place knows the old tag only.
     for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(12); ++seed) {
         CAPTURE(seed);
@@ -25,7 +26,8 @@ TEST_CASE("one owner is down and another one's disk is lost: the old tag does no
     }
 }
 
-TEST_CASE("a new owner that was told of the living alone does not take them for all: the old tag does not come back") {
+TEST_CASE("a new owner that was told of the living alone does not take them for all: the old tag does not come back" *
+          doctest::test_suite("long")) {
     // An acknowledged tag was read older after a cut: who joined on the smaller side heard everybody it knew of.
     for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(12); ++seed) {
         CAPTURE(seed);
@@ -42,7 +44,8 @@ TEST_CASE("a new owner that was told of the living alone does not take them for 
     }
 }
 
-TEST_CASE("whoever counted a member that died is asked again: a new owner does not wait for it for ever") {
+TEST_CASE("whoever counted a member that died is asked again: a new owner does not wait for it for ever" *
+          doctest::test_suite("long")) {
     // From some seventy members on a node shares no repositories with some that it asked at its start.
     Options options;
     options.compare_interval = 1h;  // nobody speaks by himself

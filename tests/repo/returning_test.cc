@@ -32,7 +32,8 @@ std::vector<std::uint64_t> owners_at(Story& story, std::uint64_t n) {
 
 }  // namespace
 
-TEST_CASE("of a mesh that lost power all but one node come back: they answer at once, and nothing old") {
+TEST_CASE("of a mesh that lost power all but one node come back: they answer at once, and nothing old" *
+          doctest::test_suite("long")) {
     // Else every repository of a mesh of four or more is unreadable for two minutes, though no disk was lost.
     for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(3); ++seed) {
         for (std::size_t away = 0; away < 3; ++away) {
@@ -74,7 +75,7 @@ TEST_CASE("power goes again before the last one is back: the others answer again
     }
 }
 
-TEST_CASE("two stay away: nobody answers before they are given up") {
+TEST_CASE("two stay away: nobody answers before they are given up" * doctest::test_suite("long")) {
     // Both may be owners, and alone have the last write.
     for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(2); ++seed) {
         CAPTURE(seed);
@@ -92,7 +93,8 @@ TEST_CASE("two stay away: nobody answers before they are given up") {
     }
 }
 
-TEST_CASE("who took the place of a lost disk without having its rows is no witness after a power cut") {
+TEST_CASE("who took the place of a lost disk without having its rows is no witness after a power cut" *
+          doctest::test_suite("long")) {
     // The old owner knows the old tag, its fellow is away, and the new one could copy from nobody else.
     for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(2); ++seed) {
         CAPTURE(seed);
@@ -113,7 +115,8 @@ TEST_CASE("who took the place of a lost disk without having its rows is no witne
     }
 }
 
-TEST_CASE("two owners were away together while others took over: they do not speak without those") {
+TEST_CASE("two owners were away together while others took over: they do not speak without those" *
+          doctest::test_suite("long")) {
     // They remember each other as whole, and missed what was written since.
     for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(2); ++seed) {
         CAPTURE(seed);

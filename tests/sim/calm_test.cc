@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "tests/sim/clients.h"
+#include "tests/support/seeds.h"
 
 namespace fastreg::sim {
 
@@ -55,7 +56,7 @@ struct CalmMesh {
 TEST_CASE("the second copy of a push comes from the node that asks for it, before the directory knows who has it") {
     // A home that asked only the directory found nobody, the news of the push being 50 ms behind it, and
     // asked again after half a second: every second push in a mesh of eight took that long.
-    for (std::uint64_t seed = 1; seed <= 15; ++seed) {
+    for (std::uint64_t seed = 1; seed <= test::seeds(15); ++seed) {
         CalmMesh mesh(seed, 8);
         Duration longest{};
         for (std::size_t push = 0; push < 40; ++push) {

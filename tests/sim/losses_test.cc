@@ -3,6 +3,7 @@
 
 #include "tests/sim/losses_story.h"
 #include "tests/sim/small_mesh.h"
+#include "tests/support/seeds.h"
 
 namespace fastreg::sim {
 
@@ -227,7 +228,7 @@ TEST_CASE("a full store gives up cached copies, no homes, and takes no more than
 
 TEST_CASE("a node hands off while another is away, dies, and stays after all: there are two homes again") {
     // The one home that was left was told of it once, by the one that died right then (seed 33 of the campaign).
-    for (std::uint64_t seed = 1; seed <= 6; ++seed) {
+    for (std::uint64_t seed = 1; seed <= test::seeds(6); ++seed) {
         INFO(seed);
         SmallMesh mesh(seed, 3);
         REQUIRE(mesh.start_all());
@@ -255,7 +256,7 @@ TEST_CASE("a node hands off while another is away, dies, and stays after all: th
 
 TEST_CASE("a copy is made although everybody was suspected of being dead when it was due") {
     // One home was enough for so many as were alive, and when the others were, nobody asked again (seed 326).
-    for (std::uint64_t seed = 1; seed <= 6; ++seed) {
+    for (std::uint64_t seed = 1; seed <= test::seeds(6); ++seed) {
         INFO(seed);
         SmallMesh mesh(seed, 3);
         REQUIRE(mesh.start_all());

@@ -18,7 +18,6 @@ sim_test = executable(
   sim_planted,
   cpp_args: sim_plants ? ['-DFR_MUTANTS', '-g1'] : ['-g1'],
   link_args: sim_plants and get_option('unity') != 'off' ? ['-Wl,--allow-multiple-definition'] : [],
-  override_options: ['optimization=1'],
   include_directories: inc,
   dependencies: [node_service_dep, memory_fs_dep, doctest_dep],
 )

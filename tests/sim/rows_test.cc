@@ -141,11 +141,12 @@ Broken deleted_while_one_was_away_for_days(std::uint64_t seed) {
     return mesh.stays_deleted();
 }
 
-TEST_CASE("a tag that was deleted while a node was away for days stays deleted when it is back") {
+TEST_CASE("a tag that was deleted while a node was away for days stays deleted when it is back" *
+          doctest::test_suite("long")) {
     survives(deleted_while_one_was_away_for_days);
 }
 
-TEST_CASE("a mesh that was switched off for days has all its tags") {
+TEST_CASE("a mesh that was switched off for days has all its tags" * doctest::test_suite("long")) {
     for (std::uint64_t seed = 1; seed <= 4; ++seed) {
         INFO(seed);
         constexpr std::size_t kNodes = 5;
@@ -164,7 +165,8 @@ TEST_CASE("a mesh that was switched off for days has all its tags") {
     }
 }
 
-TEST_CASE("most nodes were away for days: what the others deleted stays deleted, and what they never had is kept") {
+TEST_CASE("most nodes were away for days: what the others deleted stays deleted, and what they never had is kept" *
+          doctest::test_suite("long")) {
     for (std::uint64_t seed = 1; seed <= 4; ++seed) {
         INFO(seed);
         const bool third_is_there = seed <= 2;

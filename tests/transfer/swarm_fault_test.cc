@@ -150,7 +150,7 @@ TEST_CASE("one node with a hundredth of the uplink does not hold up the others")
     CHECK(r.duplicates <= 0.03);
 }
 
-TEST_CASE("the source may die as soon as one copy of every chunk is out") {
+TEST_CASE("the source may die as soon as one copy of every chunk is out" * doctest::test_suite("long")) {
     // The first holder of a fresh push is often the first to be restarted.
     SwarmSim sim(small(16, 128));
     sim.stop_when = [&] {

@@ -68,7 +68,7 @@ TEST_CASE("downloaders that start together meet through the only holder") {
     }
 }
 
-TEST_CASE("a flash crowd finishes near the bound") {
+TEST_CASE("a flash crowd finishes near the bound" * doctest::test_suite("long")) {
     // The promise of the project in one number: N nodes at once take hardly longer than one.
     for (const auto& [nodes, chunks] : {std::pair<std::size_t, ChunkIndex>{1, 256}, {2, 256}, {3, 256},
                                         {4, 256}, {8, 256}, {16, 256}, {16, 512}, {32, 256}, {32, 512}}) {
@@ -80,7 +80,7 @@ TEST_CASE("a flash crowd finishes near the bound") {
     }
 }
 
-TEST_CASE("a flash crowd is as near the bound when several nodes have the blob") {
+TEST_CASE("a flash crowd is as near the bound when several nodes have the blob" * doctest::test_suite("long")) {
     // Each pushed blob has two homes. None of them offered, and everybody asked both for the same chunks: 16 nodes took
     // 2.4 times the bound, 32 of them 2.6, and 128 with eight whole copies 3.9.
     for (const auto& [seeds, nodes] : {std::pair<std::size_t, std::size_t>{2, 4}, {2, 16}, {3, 32}, {8, 32}}) {
@@ -126,7 +126,8 @@ TEST_CASE("readers do not wait for the share of a whole copy behind a slow uplin
     CHECK(sim.ratios().p50 < 1.12);
 }
 
-TEST_CASE("a flash crowd gets a blob from a registry about as fast as from a node that has it") {
+TEST_CASE("a flash crowd gets a blob from a registry about as fast as from a node that has it" *
+          doctest::test_suite("long")) {
     // One node fetches it, and all others wanted its newest chunk: 16 nodes took 6 times the bound, 32 more than 8.
     for (const std::size_t nodes : {2, 16, 32}) {
         for (const double registry : {0.5, 1.0, 5.0}) {  // times the speed of a link
@@ -196,7 +197,7 @@ TEST_CASE("a flash crowd is near the bound though a kernel takes chunks before i
     }
 }
 
-TEST_CASE("a crowd on slow links is as near its bound as one on quick ones") {
+TEST_CASE("a crowd on slow links is as near its bound as one on quick ones" * doctest::test_suite("long")) {
     // 32 nodes of 25 Mbit/s took a twentieth longer: each is offered a chunk every 1.3 s there, and after half a second
     // without one it asked the source by itself. So did every node of a swarm of thousands.
     SimOptions options;
@@ -214,7 +215,8 @@ TEST_CASE("a crowd on slow links is as near its bound as one on quick ones") {
     CHECK(halves[1] < halves[0] + 0.015);
 }
 
-TEST_CASE("who reads the end of a blob gets it at once while a crowd takes the blob from its beginning") {
+TEST_CASE("who reads the end of a blob gets it at once while a crowd takes the blob from its beginning" *
+          doctest::test_suite("long")) {
     // The source offers its chunks in order: a reader of the last tenth waited until nine tenths had been offered. With
     // more nodes than the source has places, some of them are no neighbours of it.
     for (const std::size_t nodes : {4, 16, 64}) {
@@ -275,7 +277,8 @@ TEST_CASE("the one that is left of two downloaders asks for itself") {
     CHECK(sim.outcome(1).took < 125ms);  // offers alone: twice the time
 }
 
-TEST_CASE("nodes that wait for their first chunk do not fill the source's link with questions") {
+TEST_CASE("nodes that wait for their first chunk do not fill the source's link with questions" *
+          doctest::test_suite("long")) {
     // 32 nodes of 5 Mbit/s asked 10,000 times a second: refusals took all of the source's uplink, and no chunk left.
     SimOptions options;
     options.nodes = 32;

@@ -135,7 +135,7 @@ TEST_CASE("what was pushed and is linked nowhere goes after the grace, what is l
     CHECK_FALSE(node.file_here(linked));
 }
 
-TEST_CASE("a restart begins the grace anew, and does not bring back what went") {
+TEST_CASE("a restart begins the grace anew, and does not bring back what went" * doctest::test_suite("long")) {
     Keeper node;
     const Digest loose = node.keep("pushed and never named");
     node.pass(30h + 1min);
@@ -170,7 +170,7 @@ TEST_CASE("a node that is restarted every day collects its garbage all the same"
     CHECK(node.here(wanted));
 }
 
-TEST_CASE("garbage that was linked while its home was down is looked after again") {
+TEST_CASE("garbage that was linked while its home was down is looked after again" * doctest::test_suite("long")) {
     // Its home took it for garbage still, and made no copy in place of one that was lost.
     Keeper node;
     const Digest layer = node.keep("a layer");
@@ -196,7 +196,8 @@ TEST_CASE("a kill keeps nothing of a grace: somebody may have been promised a bl
     CHECK(node.here(loose));
 }
 
-TEST_CASE("who pushes a blob again, or is told that it is here, keeps it for a whole grace") {
+TEST_CASE("who pushes a blob again, or is told that it is here, keeps it for a whole grace" *
+          doctest::test_suite("long")) {
     Keeper node;
     const Digest loose = node.keep("a layer");
     for (int n = 0; n < 5; ++n) {
@@ -213,7 +214,8 @@ TEST_CASE("who pushes a blob again, or is told that it is here, keeps it for a w
     CHECK_FALSE(stamped);  // HEAD says 404: push it
 }
 
-TEST_CASE("a client that hears that a layer is here, or mounts it, keeps it for a whole grace") {
+TEST_CASE("a client that hears that a layer is here, or mounts it, keeps it for a whole grace" *
+          doctest::test_suite("long")) {
     // It leaves out the upload, and has as long as any other to push the manifest.
     Keeper node;
     const Digest layer = node.keep("a layer");
@@ -391,7 +393,8 @@ TEST_CASE("who came back after it had left, and died, is missed over restarts of
     CHECK(node.core->gc().missed().empty());
 }
 
-TEST_CASE("a home that lost the bytes for good gives up its row like garbage, but not of what is linked or pinned") {
+TEST_CASE("a home that lost the bytes for good gives up its row like garbage, but not of what is linked or pinned" *
+          doctest::test_suite("long")) {
     // It asked for them for ever, warned for ever, and could not leave.
     Keeper node;
     const Digest loose = node.keep("pushed and never named");
@@ -449,7 +452,8 @@ TEST_CASE("a home that lost the bytes for good gives up its row like garbage, bu
     }
 }
 
-TEST_CASE("a home that lost its bytes is given up later when the disk has no room for it now") {
+TEST_CASE("a home that lost its bytes is given up later when the disk has no room for it now" *
+          doctest::test_suite("long")) {
     // The row went at the next try and nobody was told: the node asked for the bytes for ever, and could not leave.
     Keeper node;
     const Digest loose = node.keep("pushed and never named");
