@@ -49,7 +49,8 @@ void Download::dial(Instant now, Outbox& out) {
 
 void Download::assume_whole(const NodeId& node, Neighbour& neighbour) {
     // A blob of one chunk: ask at once, the map would cost a round trip. A wrong guess costs a NotHere.
-    if (!swarm_.named_complete(node)) return;
+    // Not of one that was out of reach: each guess would count as a source, and the download never be given up.
+    if (!swarm_.likely_complete(node)) return;
     neighbour.answered = true;
     neighbour.complete = true;
     neighbour.has.set_all();

@@ -137,9 +137,11 @@ bool Swarm::banned(const NodeId& node) const {
     return it != candidates_.end() && it->second.banned;
 }
 
-bool Swarm::named_complete(const NodeId& node) const {
+bool Swarm::likely_complete(const NodeId& node) const {
     const auto it = candidates_.find(node);
-    return it != candidates_.end() && it->second.complete;
+    if (it == candidates_.end()) return false;
+    const Candidate& candidate = it->second;
+    return candidate.complete && candidate.said != Said::link_lost && candidate.said != Said::no_answer;
 }
 
 bool Swarm::is_seed(const NodeId& node, const Candidate& candidate) const {

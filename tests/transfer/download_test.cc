@@ -135,6 +135,33 @@ TEST_CASE("a blob of one chunk is asked for in the same breath as its holder is 
     CHECK(rig.all<Completed>().size() == 1);
 }
 
+TEST_CASE("a blob of one chunk whose only holder is gone is given up like any other") {
+    // Found in the simulator: each new dial took the holder for one that answers, and the client waited for ever.
+    CoreRig rig(1);
+    rig.start(false);
+    rig.core.on_holders(rig.now, rig.digest, {}, {{node(1), true}}, rig.out);
+    for (int dial = 0; dial < 12; ++dial) {
+        rig.wait(200ms);  // too short to be taken for silence
+        rig.core.on_link_down(rig.now, node(1), rig.out);
+        rig.wait(1s);
+    }
+    REQUIRE(rig.all<Failed>().size() == 1);
+    CHECK(rig.all<Failed>()[0].error.code == Errc::unavailable);
+}
+
+TEST_CASE("a blob of one chunk comes from a holder that was out of reach for a moment") {
+    CoreRig rig(1);
+    rig.start(false);
+    rig.core.on_holders(rig.now, rig.digest, {}, {{node(1), true}}, rig.out);
+    rig.core.on_link_down(rig.now, node(1), rig.out);
+    rig.wait(1100ms);
+    REQUIRE(rig.sent<wire::Interest>().size() == 2);
+    rig.map(1, rig.grid.blob_size());
+    REQUIRE(rig.all<FetchChunk>().size() == 2);
+    rig.arrive(rig.all<FetchChunk>()[1]);
+    CHECK(rig.all<Completed>().size() == 1);
+}
+
 TEST_CASE("a full disk is told at once, and nothing more is asked for until it is known where to") {
     // Every further chunk would fail too; who reads it may get it through memory (pass_test.cc).
     CoreRig rig;
