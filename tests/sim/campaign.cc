@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <set>
 
 #include "base/log.h"
 #include "tests/sim/faults.h"
@@ -466,8 +467,10 @@ class Campaign {
             why = all_running() ? invariants_.disagreement() : "not all run";
         } while (!why.empty());
         world_.note("all agree");
+        write_a_last_tag();
         read_everything(late);
         if (!world_.failure() && plan_.gc) read_images(late);
+        while (!clients_.all_answered() && !world_.failure()) world_.run_for(500ms);  // see Clients::check_stuck()
         if (world_.failure()) return;
         restore_copies();
         if (world_.failure()) return;
@@ -476,6 +479,13 @@ class Campaign {
         if (!world_.failure() && invariants_.shuns_honest()) {
             world_.broken("an honest node is still in quarantine: " + *invariants_.shuns_honest());
         }
+    }
+
+    /// In each repository. It may be refused, while an owner that is gone keeps its place, but not left unanswered.
+    void write_a_last_tag() {
+        std::set<std::string> repositories;
+        for (const auto& [key, writes] : clients_.keys()) repositories.insert(key.first);
+        for (const auto& name : repositories) clients_.set_tag(world_.rng.below(nodes_.size()), name, "last", false);
     }
 
     /// Every tag on every node, until all say the same. A write that failed may be on one owner, and is
@@ -507,7 +517,10 @@ class Campaign {
             for (const auto& [node, disk] : truth.durable_at) {
                 kept = kept || (nodes_[node]->disk_life() == disk && invariants_.trusts_disk(node) && honest(node));
             }
-            if (!kept) continue;
+            if (!kept) {  // it may be lost: then the node has to say so
+                clients_.pull(world_.rng.below(nodes_.size()), blob, 0, truth.bytes.size(), [](bool) {});
+                continue;
+            }
             for (std::size_t i = 0; i < nodes_.size(); ++i) {
                 if (nodes_.size() > 4 && !world_.rng.chance(3.0 / static_cast<double>(nodes_.size()))) continue;
                 ++left_;

@@ -69,7 +69,7 @@ class Clients {
     [[nodiscard]] const std::map<std::pair<std::string, std::string>, std::vector<WriteTruth>>& keys() const {
         return keys_;
     }
-    [[nodiscard]] std::size_t open_pulls() const { return pulls_.size(); }
+    [[nodiscard]] bool all_answered() const { return pulls_.empty() && questions_.empty(); }
 
   private:
     struct Push;
