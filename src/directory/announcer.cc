@@ -14,6 +14,7 @@ Announcer::Announcer(Mesh& mesh, Keeper& keeper)
 void Announcer::on_have(Instant now, const Digest& digest, std::uint64_t size, HolderKind kind,
                         Outbox& out) {
     FR_ASSERT(kind != HolderKind::none);
+    if (mutant(Mutant::blob_not_announced)) return;
     touched_.set(shard_of(digest));
     auto [it, added] = (*local_)[shard_of(digest)].try_emplace(digest, Local{});
     const auto was = it->second.kind;

@@ -129,6 +129,7 @@ void Gossip::Core::believe(Instant now, const wire::Claim& claim, Source source,
     Member member = before;
     if (claim.full()) {
         member = claim.subject;
+        if (mutant(Mutant::new_address_ignored)) member.gossip = before.gossip;
     } else {
         // Where a new epoch listens, only a whole record says.
         if (claim.subject.boot_epoch > before.boot_epoch && !gone(claim.subject.state)) return;
@@ -181,7 +182,7 @@ void Gossip::Core::same_again(Instant now, NodeId peer, const wire::Claim& claim
 
 void Gossip::Core::accuse(Instant now, NodeId id, MemberState state, Outbox& out) {
     const Member* known = table_.find(id);
-    if (known == nullptr) return;
+    if (known == nullptr || (mutant(Mutant::silence_unnoticed) && state == MemberState::suspect)) return;
     wire::Claim claim = short_claim(*known, table_.self().id);
     claim.subject.state = state;
     const Rank said = rank_of(claim.subject);

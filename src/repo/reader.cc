@@ -55,7 +55,7 @@ void Reader::begin(Instant now, std::vector<Token> tokens, std::string repositor
     read.repository = std::move(repository);
     read.shard = shard_of_name(read.repository);
     read.query = std::move(query);
-    read.deadline = now + mesh_.options.read_timeout;
+    read.deadline = mutant(Mutant::read_without_deadline) ? Instant::never() : now + mesh_.options.read_timeout;
     read.last_round = now + kRounds * mesh_.options.read_timeout;
     round(now, std::move(read), out);
 }

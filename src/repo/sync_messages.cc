@@ -262,7 +262,7 @@ void Sync::on_page(Instant now, const NodeId& from, const wire::RepoPage& messag
         if (doubt != nullptr && doubt->copied_from == from && !row.tombstone) {
             doubt->alive.emplace(row.repository, row.key);
         }
-        if (!asked || !owned_.contains(shard)) continue;
+        if (!asked || !owned_.contains(shard) || mutant(Mutant::rows_not_copied)) continue;
         if (acceptable(row)) {
             rows.push_back(row);
         } else if (!row.tombstone && !mesh_.outlived(row)) {

@@ -350,7 +350,7 @@ void Store::Impl::reconcile_file(const Digest& digest, std::optional<std::uint64
     if (record != records.end()) {
         info.size = record->second.size;
         info.verified = !doubted;
-        info.home = (record->second.flags & kHome) != 0;
+        info.home = (record->second.flags & kHome) != 0 && !mutant(Mutant::home_forgotten_at_start);
         info.pushed = (record->second.flags & kPushed) != 0;
         info.pinned = (record->second.flags & kPinned) != 0;
     }

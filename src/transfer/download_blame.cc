@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/mutant.h"
 #include "transfer/download.h"
 #include "transfer/download_times.h"
 
@@ -13,7 +14,7 @@ void Download::on_bad_chunk(Instant now, const NodeId& from, ChunkIndex chunk, O
     const bool again = senders.size() >= 2;
     const auto giver = trust_.givers().find(from);
     const bool gave_chain = giver != trust_.givers().end();
-    if (trust_.givers().empty() || (gave_chain && giver->second)) {
+    if (trust_.givers().empty() || (gave_chain && giver->second) || mutant(Mutant::sender_blamed_by_hearsay)) {
         // Our own links, or those that the sender had to make itself: no doubt. One that passed links on
         // may have been deceived and know better by now.
         blame(now, from, "chunk " + std::to_string(chunk) + " does not have the links of the chain", out);

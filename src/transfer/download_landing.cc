@@ -92,7 +92,7 @@ bool Download::on_chunk(Instant now, const NodeId& from, RequestId id, const Chu
         case ChunkOutcome::link_lost:
         case ChunkOutcome::refused:
         case ChunkOutcome::cancelled:
-            end_request(id);
+            mutant(Mutant::lost_chunk_not_fetched_again) ? requests_.remove(context_, id) : end_request(id);
             peer.avoid(now + std::clamp<Duration>(pacing_.tau() / 2, 5ms, 500ms));
             break;
     }

@@ -35,6 +35,7 @@ std::uint64_t Download::verified_run(std::uint64_t offset) const {
     const bool hasty = mutant(Mutant::last_chunk_not_held_back) && grid_.is_last(missing);
     if (missing < grid_.count() && !hasty) {
         end = grid_.offset_of(missing);
+        if (mutant(Mutant::missing_chunk_streamed) && !grid_.is_last(missing)) end += grid_.size_of(missing);
     } else {
         // The last chunk is held back until every link from the reader's first chunk to the end holds: what it was
         // given before `offset` held, and is not in doubt. That proves its part, for the last link gives the digest.

@@ -1,6 +1,7 @@
 // What falls due with time alone, and when to wake next.
 #include <algorithm>
 
+#include "base/mutant.h"
 #include "transfer/download.h"
 #include "transfer/download_times.h"
 
@@ -43,7 +44,7 @@ void Download::tick(Instant now, Outbox& out) {
     if (now >= alive_checked_ + 250ms) {
         alive_checked_ = now;
         measure_round_trip();
-        if (has_source(now)) alive_at_ = now;
+        if (has_source(now) || mutant(Mutant::download_never_given_up)) alive_at_ = now;
         if (now >= alive_at_ + context_.options.no_source_timeout) {
             std::string why = "downloading " + digest_.str() + ": no member that has the missing chunks answered for " +
                               std::to_string(millis_of(context_.options.no_source_timeout) / 1000) + " s";

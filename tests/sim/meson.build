@@ -5,11 +5,13 @@
 sim_plants = get_option('b_sanitize') == 'none'
 sim_planted = not sim_plants ? [] : files(
   '../../src/base/owners.cc', '../../src/directory/announcer.cc', '../../src/gossip/claims.cc',
+  '../../src/node/gc/gc.cc', '../../src/node/gc/ledger.cc',
+  '../../src/node/homes/handoff.cc', '../../src/node/homes/homes.cc', '../../src/node/homes/look_over.cc',
   '../../src/repo/absence.cc', '../../src/repo/reader.cc', '../../src/repo/readiness.cc', '../../src/repo/repo.cc',
   '../../src/repo/sync_messages.cc', '../../src/repo/writer.cc', '../../src/store/partial_ops.cc',
-  '../../src/node/gc/gc.cc', '../../src/node/gc/ledger.cc', '../../src/node/homes/handoff.cc', '../../src/node/homes/homes.cc', '../../src/store/store_evict.cc',
-  '../../src/store/store_open.cc', '../../src/store/store_place.cc',
-  '../../src/transfer/download_landing.cc', '../../src/transfer/download_readers.cc',
+  '../../src/store/store_evict.cc', '../../src/store/store_open.cc', '../../src/store/store_place.cc',
+  '../../src/transfer/download_blame.cc', '../../src/transfer/download_landing.cc',
+  '../../src/transfer/download_readers.cc', '../../src/transfer/download_time.cc',
 )
 sim_test = executable(
   'sim_test',

@@ -3,6 +3,7 @@
 //   FR_SEED=17 sim_test       one run, every step printed
 //   FR_TIMES=1                what each run took
 //   FR_MUTANT=3               with this planted defect alone (base/mutant.h)
+//   FR_RARE=1                 also the planted defects that take long to be met
 #include <doctest/doctest.h>
 #include <malloc.h>
 
@@ -11,6 +12,7 @@
 #include <ctime>
 #include <tuple>
 #include <utility>
+#include <vector>
 
 #include "base/mutant.h"
 #include "tests/sim/campaign.h"
@@ -109,7 +111,7 @@ TEST_CASE("meshes keep their promises through every fault, and come right when t
 TEST_CASE("each planted defect is caught") {
     // A simulator that would not notice is worth nothing. Each of these is one line in one room.
     if ((number("FR_SEEDS", 60) < 60 && number("FR_MUTANT", 0) == 0) || number("FR_SEED", 0) != 0) return;
-    constexpr std::pair<Mutant, const char*> kAll[] = {
+    constexpr std::pair<Mutant, const char*> kSoon[] = {
         {Mutant::last_chunk_not_held_back, "the last chunk is not held back"},
         {Mutant::acknowledge_before_fsync, "a push is acknowledged before fsync"},
         {Mutant::dead_imported_as_dead, "a death is imported as a death"},
@@ -124,16 +126,32 @@ TEST_CASE("each planted defect is caught") {
         {Mutant::tombstone_ignored_by_repair, "a read takes no notice of tombstones"},
         {Mutant::have_before_verified, "a chunk is told of before it is verified"},
         {Mutant::older_row_wins, "of two rows a read takes the older one"},
-        {Mutant::gc_without_second_look, "one look that finds no link is enough"},  // FR_RARE: takes two minutes
+        {Mutant::silence_unnoticed, "who does not answer is not suspected"},
+        {Mutant::new_address_ignored, "a member that has moved keeps its old address"},
+        {Mutant::download_never_given_up, "a download without a source is never given up"},
+        {Mutant::lost_chunk_not_fetched_again, "a chunk whose link broke is not fetched again"},
+        {Mutant::home_forgotten_at_start, "a node that starts forgets what it is a home of"},
+        {Mutant::missing_chunk_streamed, "a client is given a chunk that is not here"},
+        {Mutant::blob_not_announced, "a new blob is not announced"},
+    };
+    // These take up to two minutes each.
+    constexpr std::pair<Mutant, const char*> kRare[] = {
+        {Mutant::sender_blamed_by_hearsay, "a sender is blamed by another one's chain"},
+        {Mutant::read_without_deadline, "a read waits for its owners for ever"},
+        {Mutant::rows_not_copied, "owners compare their rows and copy none"},
+        {Mutant::lost_home_not_replaced, "a home that is gone is not replaced"},
+        {Mutant::gc_without_second_look, "one look that finds no link is enough"},
     };
     Counts counts;
     const std::uint64_t only = number("FR_MUTANT", 0);
-    for (const auto& [which, words] : kAll) {
+    std::vector all(std::begin(kSoon), std::end(kSoon));
+    if (only != 0 || number("FR_RARE", 0) != 0) {
+        all.insert(all.end(), std::begin(kRare), std::end(kRare));
+    } else {
+        for (const auto& [which, words] : kRare) std::printf("%-48s tried by tools/check --full alone\n", words);
+    }
+    for (const auto& [which, words] : all) {
         if (only != 0 && only != static_cast<std::uint64_t>(which)) continue;
-        if (which == Mutant::gc_without_second_look && only == 0 && number("FR_RARE", 0) == 0) {
-            std::printf("%-48s tried by tools/check --full alone\n", words);
-            continue;
-        }
         active_mutant = which;
         std::optional<std::string> broken;
         std::uint64_t seed = 0;

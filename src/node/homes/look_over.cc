@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/log.h"
+#include "base/mutant.h"
 #include "node/homes/homes.h"
 
 namespace fastreg::node {
@@ -110,6 +111,7 @@ void Homes::look_over_some(Instant now) {
 }
 
 void Homes::enqueue(const Digest& digest, Instant due) {
+    if (mutant(Mutant::lost_home_not_replaced)) return;
     const auto [at, is_new] = queued_.try_emplace(digest, due);
     if (!is_new && at->second <= due) return;
     queue_.erase({at->second, digest});
