@@ -40,6 +40,7 @@ void Download::on_chain_page(Instant now, const NodeId& from, const wire::ChainP
         return;
     }
     neighbour->chain_backoff = {};
+    alive_at_ = now;
     trust_.on_links(from, neighbour->authority(), message.offset, message.links);
     reconsider_chain(now, out);
     settle_limbo(out);

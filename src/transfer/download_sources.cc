@@ -111,10 +111,18 @@ bool Download::useful(const Neighbour& neighbour) const {
 }
 
 bool Download::has_source(Instant now) const {
+    // Who has a chunk has its links. One that gives none, and tells only of chunks that need them, may just say so.
+    const auto only_words = [&](const Neighbour& neighbour) {
+        if (neighbour.complete || neighbour.chain_backoff.count() == 0) return false;
+        for (ChunkIndex i = neighbour.has.first_set(); trust_.usable(i); i = neighbour.has.first_set(i + 1)) {
+            if (!have_.has(i)) return false;
+        }
+        return true;
+    };
     return std::ranges::any_of(swarm_.all(), [&](const auto& entry) {
         const Peer* peer = context_.find_peer(entry.first);
         if (peer != nullptr && (peer->on_probation() || peer->quarantined(now))) return false;
-        return entry.second.answered && useful(entry.second);
+        return entry.second.answered && useful(entry.second) && !only_words(entry.second);
     });
 }
 

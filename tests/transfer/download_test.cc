@@ -162,6 +162,20 @@ TEST_CASE("a blob of one chunk comes from a holder that was out of reach for a m
     CHECK(rig.all<Completed>().size() == 1);
 }
 
+TEST_CASE("a peer that tells of all chunks and has no links for them keeps no download alive") {
+    // It counted as a source for ever, and the client was neither given the blob nor refused (seed 386).
+    CoreRig rig;
+    rig.start(false);
+    rig.source(1, ChunkMap(rig.grid.count(), true));
+    for (int turn = 0; turn < 110; ++turn) {
+        rig.core.on_message(rig.now, node(1), wire::ChainPage{rig.digest, rig.grid.blob_size(), 0, {}}, rig.out);
+        rig.wait(100ms);
+    }
+    CHECK(rig.sent<wire::ChainRequest>().size() > 10);
+    REQUIRE(rig.all<Failed>().size() == 1);
+    CHECK(rig.all<Failed>()[0].error.code == Errc::unavailable);
+}
+
 TEST_CASE("a full disk is told at once, and nothing more is asked for until it is known where to") {
     // Every further chunk would fail too; who reads it may get it through memory (pass_test.cc).
     CoreRig rig;
