@@ -32,7 +32,11 @@ void Download::on_chain_page(Instant now, const NodeId& from, const wire::ChainP
     if (neighbour == nullptr || !size_ || over_ || neighbour->chain_asked == Instant::never()) return;
     context_.peer(from).on_round_trip(now - neighbour->chain_asked);
     neighbour->chain_asked = Instant::never();
-    if (message.size != *size_ || message.links.empty()) {
+    const std::size_t known = trust_.known_from(from, neighbour->authority());
+    if (message.size == *size_ && !message.links.empty()) {
+        trust_.on_links(from, neighbour->authority(), message.offset, message.links);
+    }
+    if (!trust_.whole() && trust_.known_from(from, neighbour->authority()) <= known) {
         neighbour->chain_backoff = neighbour->chain_backoff.count() == 0
                                        ? kChainRetryFirst
                                        : std::min(neighbour->chain_backoff * 2, kChainRetryMax);
@@ -40,8 +44,8 @@ void Download::on_chain_page(Instant now, const NodeId& from, const wire::ChainP
         return;
     }
     neighbour->chain_backoff = {};
+    neighbour->links_owed_since = Instant::never();
     alive_at_ = now;
-    trust_.on_links(from, neighbour->authority(), message.offset, message.links);
     reconsider_chain(now, out);
     settle_limbo(out);
 }
@@ -50,6 +54,7 @@ void Download::ask_for_chain(Instant now, Outbox& out) {
     if (!size_ || over_ || trust_.whole()) return;
     std::size_t asked_authorities = 0;
     std::size_t asked_others = 0;
+    bool authority_is_late = false;
     std::vector<NodeId> authorities;
     std::vector<NodeId> others;
     const std::size_t whole = std::size_t{grid_.count() - 1} * link_size(digest_.alg);
@@ -58,6 +63,7 @@ void Download::ask_for_chain(Instant now, Outbox& out) {
     for (const auto& [node, neighbour] : swarm_.all()) {
         if (!neighbour.answered || !trust_.may_give(node)) continue;
         if (now < chain_aside_at_ + kChainStall && doubted_givers_.contains(node)) continue;  // others first
+        if (neighbour.authority() && neighbour.owes_links(now, kChainWithin)) authority_is_late = true;
         if (neighbour.chain_asked != Instant::never() && now < neighbour.chain_asked + kChainWithin) {
             ++(neighbour.authority() ? asked_authorities : asked_others);
             continue;
@@ -79,7 +85,7 @@ void Download::ask_for_chain(Instant now, Outbox& out) {
         ask_one(authorities);
         ++asked_authorities;
     }
-    if (asked_authorities != 0) return;
+    if (asked_authorities != 0 && !authority_is_late) return;
     while (asked_others < 2 && !others.empty()) {
         ask_one(others);
         ++asked_others;
@@ -88,6 +94,7 @@ void Download::ask_for_chain(Instant now, Outbox& out) {
 
 void Download::ask_chain_of(Instant now, const NodeId& node, Neighbour& neighbour, Outbox& out) {
     neighbour.chain_asked = now;
+    neighbour.links_owed_since = std::min(neighbour.links_owed_since, now);
     const auto offset = static_cast<std::uint32_t>(trust_.known_from(node, neighbour.authority()));
     context_.send(out, node, wire::ChainRequest{digest_, *size_, offset});
 }

@@ -5,6 +5,15 @@
 #include "transfer/download_times.h"
 
 namespace fastreg::transfer {
+namespace {
+
+/// A whole copy that has lost its links hashes its file for them, maybe behind other files and on a slow disk.
+Duration time_to_hash(std::uint64_t size) {
+    constexpr std::uint64_t kBytesPerSecond = 20'000'000;
+    return 30s + std::chrono::seconds(size / kBytesPerSecond);
+}
+
+}  // namespace
 
 void Download::look_up(Instant now, Outbox& out) {
     out.push_back(LookUp{digest_});
@@ -113,7 +122,7 @@ bool Download::useful(const Neighbour& neighbour) const {
 bool Download::has_source(Instant now) const {
     // Who has a chunk has its links. One that gives none, and tells only of chunks that need them, may just say so.
     const auto only_words = [&](const Neighbour& neighbour) {
-        if (neighbour.complete || neighbour.chain_backoff.count() == 0) return false;
+        if (!size_ || !neighbour.owes_links(now, neighbour.complete ? time_to_hash(*size_) : kChainWithin)) return false;
         for (ChunkIndex i = neighbour.has.first_set(); trust_.usable(i); i = neighbour.has.first_set(i + 1)) {
             if (!have_.has(i)) return false;
         }

@@ -28,10 +28,14 @@ struct Neighbour {
     Instant quiet_since;    // its last offer, map or refusal
     // The chain.
     Instant chain_asked = Instant::never();  // never(): no question under way
+    Instant links_owed_since = Instant::never();  // the first question since it last gave a new link
     Instant chain_retry{};
     Duration chain_backoff{};
 
     [[nodiscard]] bool authority() const { return complete || first_hand; }
+    [[nodiscard]] bool owes_links(Instant now, Duration for_as_long) const {
+        return links_owed_since != Instant::never() && now >= links_owed_since + for_as_long;
+    }
 };
 
 class Swarm {

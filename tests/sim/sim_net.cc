@@ -102,13 +102,18 @@ void Port::send_control(NodeId to, const Endpoint& address, wire::Purpose purpos
 void Port::send_data(NodeId to, const Endpoint& address, wire::TransferMessage message) {
     if (network_.watch.sends) network_.watch.sends(index_, message);
     const Network::Host& me = network_.hosts_[index_];
+    const bool keeps_links = me.lie == Lie::withholds_links;
     if (me.lie == Lie::forged_chain) {
         if (auto* page = std::get_if<wire::ChainPage>(&message); page != nullptr && !page->links.empty()) {
             page->links[page->links.size() / 2] ^= std::byte{1};
         }
-    } else if (me.lie == Lie::claims_all) {
+    } else if (me.lie == Lie::claims_all || keeps_links) {
         if (auto* map = std::get_if<wire::Map>(&message); map != nullptr && !map->complete) {
-            for (ChunkIndex i = 0; i < map->chunks.count(); ++i) map->chunks.set(i);
+            map->chunks.set_all();
+            map->complete = keeps_links;
+        }
+        if (keeps_links && std::holds_alternative<wire::ChainPage>(message)) {
+            return network_.world.count("lie.links_withheld");
         }
     }
     network_.carry(index_, to, address, wire::Purpose::data,

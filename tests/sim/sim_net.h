@@ -21,7 +21,7 @@ namespace fastreg::sim {
 class Network;
 
 /// How a node lies to its peers; every other rule it keeps.
-enum class Lie : std::uint8_t { none, wrong_bytes, forged_chain, claims_all, silent, withholds_last };
+enum class Lie : std::uint8_t { none, wrong_bytes, forged_chain, claims_all, silent, withholds_last, withholds_links };
 
 /// What a node's clock shows beside the time of the world; may change at any moment.
 struct Clock {

@@ -176,6 +176,55 @@ TEST_CASE("a peer that tells of all chunks and has no links for them keeps no do
     CHECK(rig.all<Failed>()[0].error.code == Errc::unavailable);
 }
 
+TEST_CASE("a peer that claims the whole blob and gives no links is waited for as long as it may hash, and no longer") {
+    // It counted as a source for ever, however it went about it.
+    CoreRig rig;
+    std::optional<Bytes> page;
+    SUBCASE("it says nothing") {}
+    SUBCASE("it has none yet") { page = Bytes{}; }
+    SUBCASE("it gives the first link again and again") { page = Bytes(32); }
+    ChunkMap have(rig.grid.count());
+    have.set(0);
+    rig.start(false, have);
+    rig.source(1);
+    const auto stall = [&](Duration span) {
+        for (const Instant end = rig.now + span; rig.now < end; rig.wait(100ms)) {
+            if (!page) continue;
+            rig.core.on_message(rig.now, node(1), wire::ChainPage{rig.digest, rig.grid.blob_size(), 0, *page}, rig.out);
+        }
+    };
+    stall(35s);
+    CHECK(rig.all<Failed>().empty());
+    stall(10s);
+    REQUIRE(rig.all<Failed>().size() == 1);
+    CHECK(rig.all<Failed>()[0].error.code == Errc::unavailable);
+}
+
+TEST_CASE("a peer that tells of all chunks and does not answer for their links keeps no download alive") {
+    CoreRig rig;
+    rig.start(false);
+    rig.source(1, ChunkMap(rig.grid.count(), true));
+    rig.wait(12s);
+    CHECK(rig.all<Failed>().size() == 1);
+}
+
+TEST_CASE("while a whole copy gives no links, those of two other downloaders do") {
+    // In a large swarm most nodes have no whole copy for a neighbour: one that claimed to be one held them up for ever.
+    CoreRig rig;
+    rig.start(false);
+    rig.source(1);
+    for (const unsigned n : {2U, 3U}) rig.source(n, ChunkMap(rig.grid.count(), true));
+    rig.wait(500ms);
+    const ByteView links = rig.chain.bytes();
+    for (const auto& [to, request] : rig.sent<wire::ChainRequest>()) {
+        if (to == node(1)) continue;
+        const wire::ChainPage page{rig.digest, rig.grid.blob_size(), 0, Bytes(links.begin(), links.end())};
+        rig.core.on_message(rig.now, to, page, rig.out);
+    }
+    rig.finish();
+    CHECK(rig.all<Completed>().size() == 1);
+}
+
 TEST_CASE("a full disk is told at once, and nothing more is asked for until it is known where to") {
     // Every further chunk would fail too; who reads it may get it through memory (pass_test.cc).
     CoreRig rig;
