@@ -122,7 +122,8 @@ bool Download::useful(const Neighbour& neighbour) const {
 bool Download::has_source(Instant now) const {
     // Who has a chunk has its links. One that gives none, and tells only of chunks that need them, may just say so.
     const auto only_words = [&](const Neighbour& neighbour) {
-        if (!size_ || !neighbour.owes_links(now, neighbour.complete ? time_to_hash(*size_) : kChainWithin)) return false;
+        const Duration patience = neighbour.complete ? time_to_hash(size_.value_or(0)) : kChainWithin;
+        if (!neighbour.owes_links(now, patience)) return false;
         for (ChunkIndex i = neighbour.has.first_set(); trust_.usable(i); i = neighbour.has.first_set(i + 1)) {
             if (!have_.has(i)) return false;
         }

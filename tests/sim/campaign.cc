@@ -201,7 +201,7 @@ class Campaign {
             case Fault::wrong_bytes: lie(i, Lie::wrong_bytes); break;
             case Fault::forged_chain: lie(i, Lie::forged_chain); break;
             case Fault::claims_all: lie(i, Lie::claims_all); break;
-            case Fault::silent: lie(i, Lie::silent); break;
+            case Fault::silent: lie(i, i % 2 == 0 ? Lie::silent : Lie::withholds_links); break;
             case Fault::disk_full:
                 invariants_.expect_blame(i);
                 node.fs().set_capacity(world_.rng.below(2U << 20U));
@@ -255,7 +255,7 @@ class Campaign {
                 node.clock = {node.clock.off_ms(world_.now()), world_.rng.unit() - 0.5, world_.now()};
                 break;
             case Fault::old_version: network_.set_old(i, true); break;
-            case Fault::withholds: lie(i, i % 2 == 0 ? Lie::withholds_last : Lie::withholds_links); break;
+            case Fault::withholds_last: lie(i, Lie::withholds_last); break;
             case Fault::forged_members: forge_turn(i, node.life(), ghost_claim()); break;
             case Fault::blackout:
                 clients_.on_next_promise([this] {

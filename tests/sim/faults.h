@@ -26,7 +26,7 @@ enum class Fault : std::uint8_t {
     wrong_bytes,
     forged_chain,
     claims_all,
-    silent,
+    silent,  // when asked for chunks, or for the links of what it claims to have whole
     disk_full,
     disk_error,
     bit_flip,
@@ -38,7 +38,7 @@ enum class Fault : std::uint8_t {
     clock_jump,
     clock_drift,
     old_version,
-    withholds,  // the last chunk, or the links of what it claims to have whole
+    withholds_last,
     forged_members,
     blackout,
     gc,  // a look for garbage begins, and the node may die in the middle; only in the runs of Plan::gc
@@ -47,7 +47,7 @@ inline constexpr std::array<std::string_view, 30> kFaultNames = {
     "loss",        "link_break",   "partition",  "one_way_cut", "crash",     "power_cut",  "restart",
     "move",        "wipe",         "slow_node",  "slow_disk",   "wrong_bytes", "forged_chain", "claims_all",
     "silent",      "disk_full",    "disk_error", "bit_flip",    "clock_skew", "tight_store", "leave",
-    "pause",       "flap",         "clock_jump", "clock_drift", "old_version", "withholds", "forged_members",
+    "pause",       "flap",         "clock_jump", "clock_drift", "old_version", "withholds_last", "forged_members",
     "blackout", "gc"};
 [[nodiscard]] constexpr std::string_view name_of(Fault fault) {
     return kFaultNames[static_cast<std::size_t>(fault)];
@@ -59,7 +59,7 @@ inline constexpr std::size_t kDrawnFaults = kFaultNames.size() - 1;
 [[nodiscard]] constexpr bool destroys(Fault fault) {
     return fault == Fault::wipe || fault == Fault::bit_flip || fault == Fault::disk_error ||
            fault == Fault::wrong_bytes || fault == Fault::silent || fault == Fault::forged_chain ||
-           fault == Fault::withholds;
+           fault == Fault::withholds_last;
 }
 
 /// Sizes of which every kAllSizesIn seeds in a row have one at least: chance alone, at the price of a large run, would

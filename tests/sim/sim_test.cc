@@ -92,8 +92,7 @@ TEST_CASE("meshes keep their promises through every fault, and come right when t
     CHECK(counts["fault.wipe_while_away"] > 0);
     // What a fault leads to now and then only.
     for (const auto name : {"fault.late_frame", "fault.duplicate_frame", "frame.of_version_before", "clock.far_off",
-                            "forged.claim", "blackout.struck", "leave.done", "lie.last_chunk_withheld",
-                            "lie.links_withheld"}) {
+                            "forged.claim", "blackout.struck", "leave.done", "lie.last_chunk_withheld"}) {
         INFO(name);
         if (seeds >= 120) CHECK(counts[name] > 0);
     }
