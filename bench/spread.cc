@@ -2,7 +2,7 @@
 // tests/transfer/swarm_sim.h. Prints JSON for bench/spread: the seconds of every node, how many were done when, and how
 // many had which part of the blob.
 //
-//   spread NODES BYTES BYTES_PER_SECOND RTT_US SEED [slow|unequal|deaths|liars]     the speed of each link, each way
+//   spread NODES BYTES BYTES_PER_SECOND RTT_US SEED [CONDITION]     the speed of each link, each way
 #include <algorithm>
 #include <chrono>
 #include <cstdio>
@@ -43,8 +43,8 @@ Fault fault_of(std::string_view condition, std::size_t node, Instant some_time) 
         fault.forged_chain = node % 40 == 11;
         fault.silent = node % 40 == 21;
         fault.trickles = node % 40 == 31;
-    } else if (!condition.empty()) {
-        std::fprintf(stderr, "spread: the conditions are slow, unequal, deaths and liars\n");
+    } else if (!condition.empty() && condition != "zones" && condition != "thin") {
+        std::fprintf(stderr, "spread: the conditions are slow, unequal, deaths, liars, zones and thin\n");
         std::exit(2);
     }
     return fault;
@@ -54,7 +54,7 @@ Fault fault_of(std::string_view condition, std::size_t node, Instant some_time) 
 
 int main(int argc, char** argv) {
     if (argc != 6 && argc != 7) {
-        std::fprintf(stderr, "spread NODES BYTES BYTES_PER_SECOND RTT_US SEED [slow|unequal|deaths|liars]\n");
+        std::fprintf(stderr, "spread NODES BYTES BYTES_PER_SECOND RTT_US SEED [slow|unequal|deaths|liars|zones|thin]\n");
         return 2;
     }
     SimOptions options;
@@ -72,13 +72,16 @@ int main(int argc, char** argv) {
     options.rack = kRack;
     options.rtt = std::chrono::microseconds(std::strtol(argv[4], nullptr, 10));
     options.seed = std::strtoul(argv[5], nullptr, 10);
+    const std::string_view condition = argc == 7 ? argv[6] : "";
+    if (condition == "zones" || condition == "thin") options.zones = 2;
+    options.zone_link = condition == "thin" ? 0.5 : 4;
     SwarmSim sim(options);
     Rng moments(options.seed);
     std::vector<std::size_t> counted;  // honest, and alive to the end
     std::set<NodeId> liars;
     for (std::size_t node = 1; node <= options.nodes; ++node) {
         const Instant some_time = sim.now() + options.blob_time * static_cast<std::int64_t>(moments.below(1000)) / 1000;
-        const Fault& fault = sim.fault(node) = fault_of(argc == 7 ? argv[6] : "", node, some_time);
+        const Fault& fault = sim.fault(node) = fault_of(condition, node, some_time);
         fault.forged_chain ? sim.make_complete(node) : sim.add_reader(node);
         if (fault.bad_chunks || fault.forged_chain || fault.silent || fault.trickles) {
             liars.insert(sim.id(node));
@@ -123,7 +126,8 @@ int main(int argc, char** argv) {
                 options.nodes, options.chunks, seconds_of(options.blob_time), counted.size() - took.size(),
                 sim.ratios().duplicates, sim.sent(0), static_cast<unsigned long long>(sim.messages()),
                 std::chrono::duration<double>(std::chrono::steady_clock::now() - real).count());
-    std::printf("\"liars_named\": %zu, \"honest_named\": %zu,\n", liars_named.size(), honest_named.size());
+    std::printf("\"liars_named\": %zu, \"honest_named\": %zu, \"crossed\": %.3f,\n", liars_named.size(),
+                honest_named.size(), sim.crossed());
     print_list("took_s", took, ",");
     std::printf("\"step_s\": %.5f, \"parts\": [\n", seconds_of(step));
     for (std::size_t i = 0; i < parts.size(); ++i) {

@@ -8,6 +8,7 @@ namespace fastreg::directory {
 
 namespace {
 constexpr std::size_t kWholeForSure = 8;
+constexpr std::size_t kFarOneIn = 5;
 }
 
 std::string_view Mesh::zone_of(const NodeId& node) const {
@@ -42,6 +43,10 @@ std::vector<Holder> Mesh::choose(std::vector<Holder> holders, const NodeId& aske
         holders.erase(split, holders.end());
         rng.shuffle(rest);
         std::ranges::stable_sort(rest, near_first);
+        // Nor could a zone whose nodes know only each other: each fetches its share from the other zones.
+        const auto abroad = std::ranges::find_if(rest, far);
+        const auto for_sure = std::min(static_cast<std::ptrdiff_t>(limit / kFarOneIn), rest.end() - abroad);
+        std::rotate(rest.begin(), abroad, abroad + for_sure);
         rest.resize(limit - kept);
         holders.insert(holders.end(), rest.begin(), rest.end());
         std::ranges::stable_sort(holders, near_first);

@@ -17,6 +17,7 @@
 #include "transfer/requests.h"
 #include "transfer/swarm.h"
 #include "transfer/transfer.h"
+#include "transfer/zone_share.h"
 
 namespace fastreg::transfer {
 
@@ -133,6 +134,7 @@ class Download {
 
     // download_maps.cc
     void send_map(const NodeId& node, Outbox& out) const;
+    [[nodiscard]] bool takes_offers(const Neighbour& neighbour) const;
     void decline_offers(const NodeId& node, Neighbour& neighbour, Outbox& out);
     void flush_haves(Outbox& out);
 
@@ -149,6 +151,20 @@ class Download {
     bool ask_window(Instant now, const std::vector<Choice>& peers, Outbox& out);
     bool ask_next(Instant now, const std::vector<Choice>& peers, Outbox& out);
     [[nodiscard]] bool in_order() const;
+
+    // download_zones.cc
+    void share_with_zone(Instant now);
+    /// What a chunk from the slowest neighbour in another zone took; zero before the first.
+    [[nodiscard]] Duration crossing_time() const;
+    void look_abroad(Instant now);
+    /// The first missing chunk has been in another zone since the last look, and one request at a time to there would
+    /// have come further meanwhile.
+    [[nodiscard]] bool faster_alone(Instant now, Duration crossing) const;
+    [[nodiscard]] std::size_t asked_abroad() const;
+    [[nodiscard]] bool room_abroad() const;
+    /// It has the chunk, and is near or it is for this node to fetch it from there.
+    [[nodiscard]] bool gives(const Neighbour& neighbour, ChunkIndex chunk) const;
+    [[nodiscard]] std::optional<ChunkIndex> first_of_share(const Neighbour& far, ChunkPicker::Range range) const;
 
     // download_requests.cc
     void forget_requests_of(Instant now, const NodeId& node, bool tell, Outbox& out);
@@ -228,6 +244,18 @@ class Download {
     ChunkMap passed_;           // verified, and let go since
     ChunkMap limbo_passed_;     // of limbo_: the same
     bool waiting_for_room_ = false;  // NoRoom was said
+
+    // While a neighbour is in another zone.
+    ZoneShare zone_share_;
+    Instant divided_at_{};
+    std::size_t divided_among_ = 0;  // holders heard of by then
+    struct Look {
+        Instant at{};
+        ChunkMap chunks;  // that those neighbours had
+        ChunkIndex had = 0;
+        ChunkIndex first_missing = 0;
+    };
+    Look abroad_;
 
     std::vector<ChunkIndex> fresh_;  // verified, not yet announced
     Instant fresh_since_ = Instant::never();

@@ -9,6 +9,7 @@ namespace fastreg::transfer {
 namespace {
 
 constexpr std::size_t kOffersKept = 32;
+constexpr std::uint32_t kScarceSeeds = 2;  // their uplinks are what all wait for
 
 }  // namespace
 
@@ -28,7 +29,7 @@ void Download::on_interest(Instant now, const NodeId& from, const wire::Interest
     if (over_) return;
     if (size_ && message.size != 0 && message.size != *size_) return;  // see on_map()
     const bool known = swarm_.find(from) != nullptr;
-    if (context_.peer(from).quarantined(now) || !swarm_.let_in(now, from, context_.options)) {
+    if (context_.peer(from).quarantined(now) || !swarm_.let_in(now, from, context_)) {
         context_.send(out, from, wire::Busy{0, digest_, others_with(grid_.count(), from)});
         return;
     }
@@ -75,7 +76,7 @@ void Download::on_map(Instant now, const NodeId& from, const wire::Map& message,
     neighbour->quiet_since = now;
     neighbour->chain_retry = now;
     if (!message.offering) neighbour->offered.clear();
-    if (message.offering && window_ > 0) decline_offers(from, *neighbour, out);
+    if (message.offering && !takes_offers(*neighbour)) decline_offers(from, *neighbour, out);
     picker_.on_map(neighbour->has);
 }
 
@@ -94,8 +95,13 @@ void Download::on_have(Instant now, const NodeId& from, const wire::Have& messag
     neighbour->chain_backoff = {};
 }
 
-/// What it offers is not what a reader waits for next, and nobody would get it from here. It forgets this node then,
-/// and does not say when it is a source like any other again.
+/// Of a blob that passes through, what is offered is not what a reader waits for next, and nobody would get it from
+/// here. Many whole copies in another zone would each send all of it across.
+bool Download::takes_offers(const Neighbour& neighbour) const {
+    return window_ == 0 && (!neighbour.far || swarm_.seeds() <= kScarceSeeds);
+}
+
+/// It forgets this node then, and does not say when it is a source like any other again.
 void Download::decline_offers(const NodeId& node, Neighbour& neighbour, Outbox& out) {
     context_.send(out, node, wire::Done{digest_});
     neighbour.offering = false;
@@ -106,7 +112,7 @@ void Download::on_offer(Instant now, const NodeId& from, const wire::Offer& mess
     if (neighbour == nullptr || !neighbour->answered || !size_ || message.size != *size_ || over_) return;
     if (message.chunk >= grid_.count()) return;
     neighbour->quiet_since = now;
-    if (window_ > 0) return decline_offers(from, *neighbour, out);
+    if (!takes_offers(*neighbour)) return decline_offers(from, *neighbour, out);
     if (has(message.chunk)) {
         context_.send(out, from, wire::Have{digest_, {message.chunk}});
         return;

@@ -45,6 +45,7 @@ std::vector<Download::Choice> Download::choices(Instant now, std::size_t source_
     for (auto& [node, neighbour] : swarm_.all()) {
         if (!neighbour.answered || neighbour.has.set_count() == 0) continue;
         if (window_ == 0 && neighbour.offering && !(starving && quiet(now, neighbour))) continue;
+        if (window_ == 0 && neighbour.far && !room_abroad()) continue;
         const Peer& peer = context_.peer(node);
         if (!peer.usable(now) || peer.outstanding() >= limit) continue;
         const bool stale = requests_.stale_at(node);
@@ -129,8 +130,10 @@ bool Download::ask_window(Instant now, const std::vector<Choice>& peers, Outbox&
         const ChunkIndex end = std::min(head + context_.options.window, trust_.usable_end());
         for (ChunkIndex chunk = head; chunk < end; ++chunk) {
             if (!picker_.is_open(chunk)) continue;
-            const auto with = std::ranges::find_if(
-                peers, [&](const Choice& choice) { return choice.neighbour->has.has(chunk); });
+            auto with = std::ranges::find_if(peers, [&](const Choice& c) { return gives(*c.neighbour, chunk); });
+            if (with == peers.end() && chunk == head && swarm_.far_count() > 0 && out_of_turn(head)) {
+                with = std::ranges::find_if(peers, [&](const Choice& c) { return c.neighbour->has.has(chunk); });
+            }
             std::optional<NodeId> source;
             if (with != peers.end()) source = *with->node;
             if (!source && chunk == head) source = source_for_reader(now, head);
@@ -156,8 +159,11 @@ bool Download::ask_next(Instant now, const std::vector<Choice>& peers, Outbox& o
     ranges.push_back({0, end});
     for (const ChunkPicker::Range range : ranges) {
         for (const Choice& choice : peers) {
-            const auto chunk = ordered ? picker_.first(choice.neighbour->has, range)
-                                       : picker_.rarest(choice.neighbour->has, range, context_.rng);
+            const Neighbour& source = *choice.neighbour;
+            const bool shared = source.far && zone_share_.fraction() < 1;
+            const auto chunk = shared    ? first_of_share(source, range)
+                               : ordered ? picker_.first(source.has, range)
+                                         : picker_.rarest(source.has, range, context_.rng);
             if (!chunk || requests_.asked(*choice.node, *chunk)) continue;
             ask(now, *choice.node, *chunk, false, false, out);
             return true;

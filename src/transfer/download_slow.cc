@@ -63,7 +63,7 @@ bool Download::ask_endgame(Instant now, const std::vector<Choice>& peers, Outbox
     std::ranges::sort(old);
     for (const auto& [sent, chunk] : old) {
         for (const Choice& choice : peers) {
-            if (!choice.neighbour->has.has(chunk) || requests_.asked(*choice.node, chunk)) continue;
+            if (!gives(*choice.neighbour, chunk) || requests_.asked(*choice.node, chunk)) continue;
             endgame_bytes_ += grid_.size_of(chunk);
             ask(now, *choice.node, chunk, false, true, out);
             return true;
@@ -88,7 +88,7 @@ void Download::hedge(Instant now, Outbox& out) {
         if (!free && requests_.copies(head) >= 2) continue;
         if (!free && !may_duplicate(context_.options.hedge_share, head, hedge_bytes_)) continue;
         for (const Choice& choice : choices(now, sources())) {
-            if (!choice.neighbour->has.has(head) || requests_.asked(*choice.node, head)) continue;
+            if (!gives(*choice.neighbour, head) || requests_.asked(*choice.node, head)) continue;
             hedge_bytes_ += grid_.size_of(head);
             ask(now, *choice.node, head, true, true, out);
             break;

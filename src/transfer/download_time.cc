@@ -36,6 +36,7 @@ void Download::tick(Instant now, Outbox& out) {
     settle_limbo(out);
     if (over_) return;
     ask_for_chain(now, out);
+    share_with_zone(now);
     mark_stale(now);
     hedge(now, out);
     if (window_ > 0) let_go(out);

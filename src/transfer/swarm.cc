@@ -5,8 +5,8 @@
 
 namespace fastreg::transfer {
 namespace {
-/// Share of the dialled that may be far, so that the zones of a swarm stay one swarm.
-constexpr double kFarShare = 0.1;
+/// Neighbours in other zones, of which this node fetches its share (zone_share.h). With two, ten zones took 7 % longer.
+constexpr std::size_t kFarNeighbours = 5;
 /// Complete holders that are dialled before anybody else.
 constexpr std::size_t kSeedsDialled = 2;
 }  // namespace
@@ -26,7 +26,7 @@ std::vector<NodeId> Swarm::dial(Instant now, Context& context) {
     if (open >= context.options.dial || neighbours_.size() >= context.options.neighbours_max) return chosen;
 
     struct Choice {
-        int rank;  // seeds first, then near, then far; a tenth of the far pass for near
+        int rank;  // 0 near seeds, 1 near, 2 far seeds, 3 far
         std::uint64_t tie;
         NodeId node;
     };
@@ -39,8 +39,8 @@ std::vector<NodeId> Swarm::dial(Instant now, Context& context) {
             candidate.not_before = peer->usable_from();
             continue;
         }
-        const bool near = context.near(node) || context.rng.chance(kFarShare);
-        int rank = near ? 1 : 2;
+        const bool near = context.near(node);
+        int rank = near ? 1 : candidate.complete ? 2 : 3;
         if (candidate.complete && near && seeds < kSeedsDialled) {
             rank = 0;
             ++seeds;
@@ -50,11 +50,18 @@ std::vector<NodeId> Swarm::dial(Instant now, Context& context) {
     std::ranges::sort(choices, [](const Choice& a, const Choice& b) {
         return std::tie(a.rank, a.tie) < std::tie(b.rank, b.tie);
     });
+    // The far ones that are lacking go before the near that have only parts, unless whole copies are at hand.
+    const std::size_t far_wanted = seeds < kSeedsDialled ? kFarNeighbours : 0;
+    const auto from_rank = [&](int rank) { return std::ranges::lower_bound(choices, rank, {}, &Choice::rank); };
+    const auto far = from_rank(2);
+    const auto lacking = static_cast<std::ptrdiff_t>(far_wanted - std::min(far_wanted, far_count()));
+    std::rotate(from_rank(1), far, far + std::min(lacking, choices.end() - far));
     for (const Choice& choice : choices) {
         if (open >= context.options.dial || neighbours_.size() >= context.options.neighbours_max) break;
         Neighbour& neighbour = neighbours_[choice.node];
         neighbour.since = now;
         neighbour.dialled = true;
+        neighbour.far = choice.rank >= 2;
         chosen.push_back(choice.node);
         ++open;
     }
@@ -73,12 +80,14 @@ std::optional<NodeId> Swarm::distant_seed(Instant now, Context& context) const {
     return seeds[context.rng.below(seeds.size())];
 }
 
-bool Swarm::let_in(Instant now, const NodeId& node, const Options& options) {
+bool Swarm::let_in(Instant now, const NodeId& node, const Context& context) {
+    const Options& options = context.options;
     if (neighbours_.contains(node)) return true;
     if (banned(node)) return false;
     const std::size_t let_in = neighbours_.size() - dialled();
     if (let_in >= options.neighbours_max - std::min(options.dial, options.neighbours_max)) return false;
     neighbours_[node].since = now;
+    neighbours_[node].far = !context.near(node);
     on_candidate(node, false);
     return true;
 }
@@ -164,6 +173,20 @@ std::uint32_t Swarm::place_of(const NodeId& node) const {
 std::size_t Swarm::known() const {
     return static_cast<std::size_t>(std::ranges::count_if(
         candidates_, [](const auto& entry) { return !entry.second.banned; }));
+}
+
+std::size_t Swarm::far_count() const {
+    return static_cast<std::size_t>(std::ranges::count_if(
+        neighbours_, [](const auto& entry) { return entry.second.far; }));
+}
+
+std::vector<NodeId> Swarm::near_downloaders(const Context& context) const {
+    std::vector<NodeId> nodes;
+    for (const auto& [node, candidate] : candidates_) {
+        const bool there = candidate.said <= Said::busy && !candidate.banned;
+        if (there && context.near(node) && !is_seed(node, candidate)) nodes.push_back(node);
+    }
+    return nodes;
 }
 
 Instant Swarm::next_dial(const Options& options) const {

@@ -1,6 +1,6 @@
 // Who the neighbours of one download are: whom to dial among the holders the directory named, whom to
-// let in, and what each has. About 20 mutual neighbours, half dialled, half let in; 90 % of the
-// dialled in the own zone. A value inside the core.
+// let in, and what each has. About 20 mutual neighbours, half dialled, half let in; five in other
+// zones, and more only for want of near ones. A value inside the core.
 #pragma once
 
 #include <cstdint>
@@ -19,6 +19,7 @@ namespace fastreg::transfer {
 struct Neighbour {
     Instant since;          // when we asked, or let it in
     bool dialled = false;
+    bool far = false;       // in another zone
     bool answered = false;  // its map is known, or assumed for a blob of one chunk
     ChunkMap has;
     bool complete = false;
@@ -47,7 +48,7 @@ class Swarm {
     /// A whole copy that had no place for a neighbour, and may be asked for a chunk all the same.
     [[nodiscard]] std::optional<NodeId> distant_seed(Instant now, Context& context) const;
     /// A node that asked to be a neighbour; false when there is no room.
-    bool let_in(Instant now, const NodeId& node, const Options& options);
+    bool let_in(Instant now, const NodeId& node, const Context& context);
     /// Gone; may be dialled again after `back_off`, doubled with every failure.
     void remove(Instant now, const NodeId& node, Duration back_off);
     /// Shortens its back-off.
@@ -73,6 +74,12 @@ class Swarm {
     [[nodiscard]] std::uint32_t place_of(const NodeId& node) const;
     /// Nodes that could be a source, neighbours included.
     [[nodiscard]] std::size_t known() const;
+    /// Grows with each node that is heard of.
+    [[nodiscard]] std::size_t heard_of() const { return candidates_.size(); }
+    /// Neighbours in other zones.
+    [[nodiscard]] std::size_t far_count() const;
+    /// Nodes of the own zone that are not known to have the whole blob, or to have stopped.
+    [[nodiscard]] std::vector<NodeId> near_downloaders(const Context& context) const;
     /// When a candidate that had to wait may be dialled; never() when none waits.
     [[nodiscard]] Instant next_dial(const Options& options) const;
 

@@ -128,6 +128,19 @@ TEST_CASE("near holders come first and at most fifty are named" * doctest::test_
     }
 }
 
+TEST_CASE("who has more than fifty near downloaders is told of some far ones, too" * doctest::test_suite("long")) {
+    // Its share of the chunks is for it to fetch from there.
+    Net net(8);
+    for (std::uint64_t n = 0; n < 75; ++n) net.start(n, n < 60 ? "here" : "there");
+    net.run_for(3s);
+    for (std::uint64_t n = 1; n < 75; ++n) net.have(n, blob(1), HolderKind::partial);
+    net.run_for(1s);
+    const auto found = net.look_up(0, blob(1), Intent::download);
+    REQUIRE(found.holders.size() == 50);
+    const auto far = [&](const Holder& h) { return net.nodes.at(h.node).member.zone == "there"; };
+    CHECK(std::ranges::count_if(found.holders, far) == 10);
+}
+
 TEST_CASE("other askers are told of other holders of a popular blob" * doctest::test_suite("long")) {
     // Else ten thousand nodes would all ask the same fifty.
     Net net(10);

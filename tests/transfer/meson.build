@@ -14,5 +14,6 @@ test('transfer', executable(
   'swarm_test.cc',
   'swarm_zones_test.cc',
   'uploader_test.cc',
+  'zone_share_test.cc',
   dependencies: [transfer_dep, doctest_dep],
 ), suite: 'unit')

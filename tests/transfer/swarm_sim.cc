@@ -57,7 +57,8 @@ struct SwarmSim::Node : LocalBlobs {
 };
 
 SwarmSim::SwarmSim(SimOptions options)
-    : options_(options), grid_(std::uint64_t{options.chunks} * kChunkSizeMin), rng_(options.seed) {
+    : options_(options), grid_(std::uint64_t{options.chunks} * kChunkSizeMin), rng_(options.seed),
+      zone_link_free_(options.zones) {
     FR_ASSERT(grid_.count() == options.chunks);
     const double quantum = seconds_of(options_.blob_time) / options_.chunks / kQuanta;
     window_ = kWindow + static_cast<unsigned>(seconds_of(options_.rtt) / quantum);
@@ -66,7 +67,14 @@ SwarmSim::SwarmSim(SimOptions options)
         auto node = std::make_unique<Node>(*this);
         node->complete = n == 0 && options_.registry == 0;
         node->have = ChunkMap(grid_.count(), node->complete);
-        node->core = std::make_unique<Transfer>(id(n), "z", options_.options, *node, rng_.fork());
+        const std::string zone = std::to_string(zone_of(n));
+        node->core = std::make_unique<Transfer>(id(n), zone, options_.options, *node, rng_.fork());
+        for (std::size_t other = 0; other <= options_.nodes && options_.zones > 1; ++other) {
+            Member member;
+            member.id = id(other);
+            member.zone = std::to_string(zone_of(other));
+            node->core->on_member(now_, member, node->out);
+        }
         nodes_.push_back(std::move(node));
     }
     holders_.push_back(0);
@@ -107,6 +115,10 @@ const ChunkMap& SwarmSim::have(std::size_t node) const { return nodes_[node]->ha
 const SwarmSim::Outcome& SwarmSim::outcome(std::size_t node) const { return nodes_[node]->result; }
 double SwarmSim::sent(std::size_t node) const {
     return static_cast<double>(nodes_[node]->quanta) / kQuanta / options_.chunks;
+}
+double SwarmSim::crossed() const {
+    const auto others = static_cast<double>(std::max<std::size_t>(options_.zones - 1, 1));
+    return static_cast<double>(quanta_crossed_) / kQuanta / options_.chunks / others;
 }
 const Transfer& SwarmSim::core(std::size_t node) const { return *nodes_[node]->core; }
 
@@ -213,6 +225,8 @@ std::vector<Holder> SwarmSim::holders_for(std::size_t n) {
         if (h != n) others.push_back(h);
     }
     rng_.shuffle(others);
+    const auto far = std::ranges::stable_partition(others, [&](std::size_t h) { return zone_of(h) == zone_of(n); });
+    std::rotate(others.begin(), far.begin(), far.begin() + std::min<std::ptrdiff_t>(10, std::ssize(far)));  // for sure
     std::vector<Holder> holders;
     for (const std::size_t h : others) {
         holders.push_back({id(h), nodes_[h]->complete || nodes_[h]->fault.forged_chain});
@@ -223,7 +237,20 @@ std::vector<Holder> SwarmSim::holders_for(std::size_t n) {
     return holders;
 }
 
+std::size_t SwarmSim::zone_of(std::size_t node) const {
+    return node / std::max<std::size_t>(options_.rack, 1) % options_.zones;
+}
+
+Instant SwarmSim::carry(std::size_t from, std::size_t to, Duration quantum) {
+    if (zone_of(from) == zone_of(to)) return now_ + round_trip(from, to) / 2;
+    if (zone_of(to) != 0) ++quanta_crossed_;
+    Instant& free = zone_link_free_[zone_of(from)];
+    free = std::max(free, now_) + std::chrono::duration_cast<Duration>(quantum / options_.zone_link);
+    return free + round_trip(from, to) / 2;
+}
+
 Duration SwarmSim::round_trip(std::size_t a, std::size_t b) const {
+    if (zone_of(a) != zone_of(b)) return options_.rtt_between_zones;
     return options_.rack > 0 && a / options_.rack == b / options_.rack ? options_.rtt_in_rack : options_.rtt;
 }
 
@@ -401,7 +428,7 @@ void SwarmSim::pump_uplink(std::size_t n) {
             me.core->on_served(now_, id(next->to), next->request, true, me.out);
             drain(n);
         }
-        at(now_ + round_trip(n, next->to) / 2, [this, n, next, quantum] {
+        at(carry(n, next->to, quantum), [this, n, next, quantum] {
             Node& to = *nodes_[next->to];
             to.downlink_free = std::max(to.downlink_free, now_) + quantum;
             at(to.downlink_free, [this, n, next] {

@@ -37,6 +37,11 @@ struct SimOptions {
     bool names_downloaders = true;  // the directory does, besides complete holders
     /// Not 0: node 0 has nothing at first, and gets the blob in order from a registry, at so many times the line rate.
     double registry = 0;
+    /// Racks, or nodes where there are none, are in them by turns. What leaves a zone takes one link of `zone_link`
+    /// times the line rate. Chunks queue there; messages do not, as under fair queueing.
+    std::size_t zones = 1;
+    double zone_link = 1;
+    Duration rtt_between_zones = 2ms;
 };
 
 /// How a node misbehaves.
@@ -90,6 +95,8 @@ class SwarmSim {
     [[nodiscard]] std::uint64_t busy() const { return busy_; }
     /// How often a node sent the blob.
     [[nodiscard]] double sent(std::size_t node) const;
+    /// How often the blob went to another zone than the source's, for each such zone.
+    [[nodiscard]] double crossed() const;
     [[nodiscard]] Instant now() const { return now_; }
     [[nodiscard]] const Transfer& core(std::size_t node) const;
 
@@ -119,6 +126,9 @@ class SwarmSim {
     void handle(std::size_t n, Action& action);
     void say(std::size_t from, std::size_t to, wire::TransferMessage message);
     void take_room(std::size_t from, std::size_t to, std::uint64_t bytes);
+    [[nodiscard]] std::size_t zone_of(std::size_t node) const;
+    /// When a quantum that leaves `from` now is at the downlink of `to`.
+    [[nodiscard]] Instant carry(std::size_t from, std::size_t to, Duration quantum);
     [[nodiscard]] Duration round_trip(std::size_t a, std::size_t b) const;
     void start_flow(std::size_t from, const ServeChunk& serve);
     void fill_socket(std::size_t n, std::size_t to);
@@ -142,6 +152,8 @@ class SwarmSim {
     std::priority_queue<Event> events_;
     std::vector<std::unique_ptr<Node>> nodes_;
     std::vector<std::size_t> holders_;
+    std::vector<Instant> zone_link_free_;  // by the zone that sends
+    std::uint64_t quanta_crossed_ = 0;
     unsigned window_ = 0;  // quanta of one chunk that may be under way
     std::size_t first_open_ = 0;  // all nodes before it have ended
 };

@@ -1,7 +1,8 @@
-// Whom a download dials where nodes are in zones with little between them.
+// Nodes in zones with little between them: whom a download dials, and how often a blob crosses.
 #include <doctest/doctest.h>
 
 #include "core_rig.h"
+#include "swarm_sim.h"
 #include "transfer/swarm.h"
 
 using namespace fastreg;
@@ -21,21 +22,30 @@ struct Zoned {
     Swarm swarm;
 };
 
+/// The odd nodes are in another zone than the source.
+SimOptions two_zones(std::size_t nodes, double link) {
+    SimOptions options;
+    options.nodes = nodes;
+    options.zones = 2;
+    options.zone_link = link;
+    return options;
+}
+
 }  // namespace
 
-TEST_CASE("nine in ten of the dialled are near, and the zones stay one swarm") {
-    std::size_t near = 0, all = 0;
-    for (std::uint64_t seed = 1; seed <= 100; ++seed) {
-        Zoned rig(seed);
-        for (unsigned n = 1; n <= 80; ++n) rig.swarm.on_candidate(node(n), false);
-        const auto dialled = rig.swarm.dial(Instant{1'000'000'000}, rig.context);
-        REQUIRE(dialled.size() == rig.context.options.dial);
-        near += rig.near_of(dialled);
-        all += dialled.size();
-    }
-    const double share = static_cast<double>(near) / static_cast<double>(all);
-    CHECK(share > 0.85);
-    CHECK(share < 0.97);
+TEST_CASE("half of the dialled are far, so that the zones stay one swarm") {
+    Zoned rig(1);
+    for (unsigned n = 1; n <= 80; ++n) rig.swarm.on_candidate(node(n), n == 41);
+    const auto dialled = rig.swarm.dial(Instant{1'000'000'000}, rig.context);
+    REQUIRE(dialled.size() == 10);
+    CHECK(rig.near_of(dialled) == 5);
+    CHECK(dialled.front() == node(41));  // the only whole copy
+}
+
+TEST_CASE("nobody far is dialled where the own zone has the blob") {
+    Zoned rig(1);
+    for (unsigned n = 1; n <= 80; ++n) rig.swarm.on_candidate(node(n), true);
+    CHECK(rig.near_of(rig.swarm.dial(Instant{1'000'000'000}, rig.context)) == 10);
 }
 
 TEST_CASE("a far node is dialled when no near one has the blob") {
@@ -50,4 +60,41 @@ TEST_CASE("a whole copy that is near comes before the parts of everybody else") 
         for (unsigned n = 1; n <= 80; ++n) rig.swarm.on_candidate(node(n), n == 40);
         CHECK(rig.swarm.dial(Instant{1'000'000'000}, rig.context).front() == node(40));
     }
+}
+
+TEST_CASE("a blob crosses a thin link between two zones about once" * doctest::test_suite("long")) {
+    // It crossed 4.5 times, and both zones took that much longer than the link allows.
+    SwarmSim sim(two_zones(47, 0.5));
+    SUBCASE("from one source") {}
+    SUBCASE("from a zone where all have it") {
+        for (std::size_t n = 2; n <= 47; n += 2) sim.make_complete(n);
+    }
+    for (std::size_t n = 1; n <= 47; ++n) sim.add_reader(n);
+    sim.run(60s);
+    MESSAGE("crossed " << sim.crossed() << " times, the last node at " << sim.ratios().max << " of its link's time");
+    CHECK(sim.ratios().unfinished == 0);
+    CHECK(sim.crossed() < 1.35);
+    CHECK(sim.ratios().max < 2 * 1.4);
+}
+
+TEST_CASE("a node fetches the share of another of its zone that does not pass it on") {
+    SwarmSim sim(two_zones(3, 4));
+    sim.make_complete(2);
+    SUBCASE("it has a hundredth of the uplink") { sim.fault(3).uplink = 0.01; }
+    SUBCASE("it dies") { sim.fault(3).dies = sim.now() + 300ms; }
+    SUBCASE("it takes requests and sends nothing") { sim.fault(3).silent = true; }
+    SUBCASE("it sends a byte now and then") { sim.fault(3).trickles = true; }
+    sim.run(60s);
+    REQUIRE(sim.outcome(1).completed);
+    MESSAGE("took " << seconds_of(sim.outcome(1).took) << " s");
+    CHECK(sim.outcome(1).took < sim.bound() + 2s);  // two looks, and its requests there are stuck
+}
+
+TEST_CASE("a reader of a blob's end does not wait until the others of its zone get there") {
+    SwarmSim sim(two_zones(15, 4));
+    for (std::size_t n = 2; n <= 15; n += 2) sim.make_complete(n);
+    const ChunkIndex first = sim.chunks() - 8;
+    sim.add_reader(1, std::uint64_t{first} * kChunkSizeMin);
+    sim.run(sim.bound() / 5);
+    CHECK(sim.have(1).first_missing(first) == sim.chunks());
 }

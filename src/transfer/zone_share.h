@@ -1,0 +1,34 @@
+// Which chunks of a blob this node fetches from other zones, for all downloaders of its own: those for which it weighs
+// most among them (rendezvous hashing). Nodes that know different downloaders still leave no chunk out, since the
+// heaviest of all is that in its own eyes, too. docs/decisions/0025-each-chunk-crosses-once.md. A value.
+#pragma once
+
+#include <cstddef>
+#include <vector>
+
+#include "base/chunk_map.h"
+#include "base/digest.h"
+#include "base/ids.h"
+
+namespace fastreg::transfer {
+
+class ZoneShare {
+  public:
+    /// Anew, among this node and the `others` of its zone that download. About count * ln(others) steps.
+    void divide(const Digest& digest, ChunkIndex count, const NodeId& self, const std::vector<NodeId>& others);
+    /// The others do not bring theirs: twice as many nodes fetch each chunk, from the next divide() on.
+    void widen();
+
+    /// Every chunk before the first divide().
+    [[nodiscard]] bool has(ChunkIndex chunk) const { return mine_.count() == 0 || mine_.has(chunk); }
+    /// Of all chunks; that of one chunk at least.
+    [[nodiscard]] double fraction() const;
+
+  private:
+    static constexpr std::size_t kFetchersMax = 1024;  // more than a download knows of
+
+    ChunkMap mine_;
+    std::size_t fetchers_ = 1;  // of each chunk
+};
+
+}  // namespace fastreg::transfer
