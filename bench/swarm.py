@@ -167,7 +167,17 @@ class Swarm:
     def new_blob(self, url, size):
         """New random bytes at the source, which is a node or a registry there, as it gives them."""
         path = os.path.join(self.rig.fast, "new")
-        digest = rig.random_file(path, size)
+        return self._pushed(url, path, rig.random_file(path, size))
+
+    def new_image(self, url, size, layers):
+        """The blobs of a new image of this machine's files, at the source."""
+        folder = os.path.join(self.rig.fast, "image")
+        rig.run(os.path.join(rig.ROOT, "tools/make-image"), folder, "--size", str(size // rig.MIB), "--layers", str(layers),
+                "--salt", os.urandom(8).hex())
+        return [self._pushed(url, entry.path, "sha256:" + entry.name) for entry in list(os.scandir(f"{folder}/blobs/sha256"))]
+
+    def _pushed(self, url, path, digest):
+        size = os.path.getsize(path)
         rig.push(url, "bench/fanout", path, digest, self.hosts[0])
         os.unlink(path)
         return Blob(f"{url}/v2/bench/fanout/blobs/{digest}", digest, size)
