@@ -59,9 +59,10 @@ bool Download::faster_alone(Instant now, Duration crossing) const {
     });
 }
 
+/// Those that seem silent, too: they may wait at the link between the zones, and others would wait behind them.
 std::size_t Download::asked_abroad() const {
     return static_cast<std::size_t>(std::ranges::count_if(requests_.all(), [&](const Request& request) {
-        return request.at_peer && !request.abandoned && !context_.near(request.from);
+        return request.at_peer && !context_.near(request.from);
     }));
 }
 

@@ -77,6 +77,18 @@ TEST_CASE("a blob crosses a thin link between two zones about once" * doctest::t
     CHECK(sim.ratios().max < 2 * 1.4);
 }
 
+TEST_CASE("a queue between the zones that is longer than a peer may be silent does not grow by itself") {
+    // For each request that seemed silent another one was sent: 81 nodes were not done after five times the bound.
+    SimOptions options = two_zones(47, 0.5);
+    options.chunks = 128;
+    options.blob_time = 8s;
+    SwarmSim sim(options);
+    sim.run(40s);
+    MESSAGE("crossed " << sim.crossed() << " times, the last node at " << sim.ratios().max << " of its link's time");
+    CHECK(sim.ratios().unfinished == 0);
+    CHECK(sim.crossed() < 1.5);
+}
+
 TEST_CASE("a node fetches the share of another of its zone that does not pass it on") {
     SwarmSim sim(two_zones(3, 4));
     sim.make_complete(2);
