@@ -9,6 +9,12 @@ namespace {
 constexpr std::size_t kFarNeighbours = 5;
 /// Complete holders that are dialled before anybody else.
 constexpr std::size_t kSeedsDialled = 2;
+
+enum class Rank : std::uint8_t { near_seed, near, far_seed, far };
+
+bool has_stopped(Said said) {
+    return said != Said::not_asked && said != Said::waited_for && said != Said::answers && said != Said::busy;
+}
 }  // namespace
 
 void Swarm::on_candidate(const NodeId& node, bool complete) {
@@ -26,7 +32,7 @@ std::vector<NodeId> Swarm::dial(Instant now, Context& context) {
     if (open >= context.options.dial || neighbours_.size() >= context.options.neighbours_max) return chosen;
 
     struct Choice {
-        int rank;  // 0 near seeds, 1 near, 2 far seeds, 3 far
+        Rank rank;
         std::uint64_t tie;
         NodeId node;
     };
@@ -40,9 +46,9 @@ std::vector<NodeId> Swarm::dial(Instant now, Context& context) {
             continue;
         }
         const bool near = context.near(node);
-        int rank = near ? 1 : candidate.complete ? 2 : 3;
+        Rank rank = near ? Rank::near : candidate.complete ? Rank::far_seed : Rank::far;
         if (candidate.complete && near && seeds < kSeedsDialled) {
-            rank = 0;
+            rank = Rank::near_seed;
             ++seeds;
         }
         choices.push_back({rank, context.rng.next(), node});
@@ -52,16 +58,16 @@ std::vector<NodeId> Swarm::dial(Instant now, Context& context) {
     });
     // The far ones that are lacking go before the near that have only parts, unless whole copies are at hand.
     const std::size_t far_wanted = seeds < kSeedsDialled ? kFarNeighbours : 0;
-    const auto from_rank = [&](int rank) { return std::ranges::lower_bound(choices, rank, {}, &Choice::rank); };
-    const auto far = from_rank(2);
+    const auto from_rank = [&](Rank rank) { return std::ranges::lower_bound(choices, rank, {}, &Choice::rank); };
+    const auto far = from_rank(Rank::far_seed);
     const auto lacking = static_cast<std::ptrdiff_t>(far_wanted - std::min(far_wanted, far_count()));
-    std::rotate(from_rank(1), far, far + std::min(lacking, choices.end() - far));
+    std::rotate(from_rank(Rank::near), far, far + std::min(lacking, choices.end() - far));
     for (const Choice& choice : choices) {
         if (open >= context.options.dial || neighbours_.size() >= context.options.neighbours_max) break;
         Neighbour& neighbour = neighbours_[choice.node];
         neighbour.since = now;
         neighbour.dialled = true;
-        neighbour.far = choice.rank >= 2;
+        neighbour.far = !context.near(choice.node);
         chosen.push_back(choice.node);
         ++open;
     }
@@ -183,8 +189,8 @@ std::size_t Swarm::far_count() const {
 std::vector<NodeId> Swarm::near_downloaders(const Context& context) const {
     std::vector<NodeId> nodes;
     for (const auto& [node, candidate] : candidates_) {
-        const bool there = candidate.said <= Said::busy && !candidate.banned;
-        if (there && context.near(node) && !is_seed(node, candidate)) nodes.push_back(node);
+        if (candidate.banned || has_stopped(candidate.said)) continue;
+        if (context.near(node) && !is_seed(node, candidate)) nodes.push_back(node);
     }
     return nodes;
 }
