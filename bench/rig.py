@@ -38,10 +38,11 @@ def load():
     return round(os.getloadavg()[0], 2)
 
 
-def arguments(about, **rounds):
-    """--rounds and --full, the same for every benchmark."""
-    parser = argparse.ArgumentParser(description=about)
-    parser.add_argument("--rounds", type=int, default=rounds.get("rounds", 9))
+def arguments(about, rounds=9, **numbers):
+    """--rounds and --full, the same for every benchmark, and a flag for each of `numbers`, which are the defaults."""
+    parser = argparse.ArgumentParser(description=about, formatter_class=argparse.RawDescriptionHelpFormatter)
+    for name, default in {"rounds": rounds, **numbers}.items():
+        parser.add_argument(f"--{name}", type=int, default=default)
     parser.add_argument("--full", action="store_true", help="the full sizes of the target, where they take minutes")
     return parser.parse_args()
 
@@ -60,8 +61,8 @@ def program(name):
         return os.path.join(given, name)
     folder = os.path.join(ROOT, "build", "bench")
     if not os.path.exists(os.path.join(folder, "build.ninja")):
-        run("meson", "setup", folder, "--buildtype=debugoptimized", "-Dtests=false", "-Dbench=true", cwd=ROOT,
-            env={**os.environ, "CCACHE_NOHASHDIR": "1"})
+        run("meson", "setup", folder, "--buildtype=debugoptimized", "-Dtests=false", "-Dbench=true",
+            "-Db_staticpic=false", cwd=ROOT, env={**os.environ, "CCACHE_NOHASHDIR": "1"})
     run("ninja", "-j2", "-C", folder, f"bench/{name}")
     return os.path.join(folder, "bench", name)
 

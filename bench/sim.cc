@@ -371,7 +371,6 @@ class Sim {
             world_.run(15s);
         }
         world_.on_change = {};
-        // What a flapping node says of the others while it is cut off is not counted: only it believes it.
         put("deaths_of_others", static_cast<double>(stable));
         put("whole_s", world_.run_until(300s, [&] { return world_.whole() == world_.running(); }));
         settle();
