@@ -52,7 +52,8 @@ std::optional<std::string> nearest(std::string_view word, std::span<const std::s
     const std::string* found = nullptr;
     for (const std::string& candidate : known) {
         const std::string name = folded(candidate);
-        std::size_t far = distance(typed, name);
+        const auto [shorter, longer] = std::minmax({typed.size(), name.size()});
+        std::size_t far = longer - shorter < best ? distance(typed, name) : best;
         // The last part alone, as in "listen" for "http.listen", counts as one slip.
         const auto dot = candidate.rfind('.');
         if (dot != std::string::npos && typed == folded(std::string_view(candidate).substr(dot + 1))) {
