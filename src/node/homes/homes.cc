@@ -279,7 +279,10 @@ void Homes::on_wanted(const Digest& digest, bool few) {
 
 void Homes::on_message(NodeId from, const wire::NodeMessage& message) {
     if (const auto* ask = std::get_if<wire::HomeRequest>(&message)) {
-        if (leaving_) {
+        // A touch gives no copy up on this node's word: what is still here is handed off before it leaves.
+        const auto info = parts_.store.find(ask->digest);
+        const bool is_touch = ask->request >> 63U != 0;
+        if (leaving_ && !(is_touch && info && info->home && info->verified)) {
             parts_.send_directory(from, wire::encode(wire::HomeReply{ask->request, false, "it leaves the mesh", true}));
             return;
         }
@@ -287,7 +290,7 @@ void Homes::on_message(NodeId from, const wire::NodeMessage& message) {
         const bool is_kept = parts_.store.kept(ask->digest).has_value();
         if (is_kept) on_wanted(ask->digest, ask->few);
         const auto [at, is_new] = keeping_.try_emplace({from, ask->digest});
-        at->second[ask->request >> 63U] = ask->request;
+        at->second[is_touch ? 1 : 0] = ask->request;
         if (!is_new) return;  // asked again; one answer is enough, and one to whoever touches it
         become_home(ask->digest, ask->size, from, [this, from, digest = ask->digest, is_kept,
                                                    few = ask->few](Status status) {

@@ -98,6 +98,30 @@ TEST_CASE("a node lets go of a copy when as many others as wanted have said that
     CHECK(node.disk.store->homes().empty());
 }
 
+TEST_CASE("a node that leaves answers a touch for what it still keeps, and takes nothing on") {
+    // HEAD was 404 at every other node, where GET was 200, until the only home had handed the blob off.
+    Leaver node;
+    meet(node.core, 2);
+    REQUIRE(node.core.hand_off());
+    const RequestId touch = (RequestId{1} << 63U) + 1;
+    const auto keeps = [&](RequestId request, const Digest& digest) {
+        node.replies.clear();
+        node.core.on_frame(peer(2), wire::Purpose::directory, wire::encode(wire::HomeRequest{request, digest, 7}));
+        node.pass(100ms);
+        REQUIRE(node.replies.size() == 1);
+        return node.replies[0].kept;
+    };
+    CHECK(keeps(touch, node.digest));
+    CHECK_FALSE(keeps(1, node.digest));  // as a copy it counts no more
+    CHECK_FALSE(keeps(touch, digest_of(HashAlg::sha256, as_bytes("another"))));
+    node.says(peer(2), true);
+    node.pass(1s);
+    node.says(peer(2), true);  // asked once more, since it is one of two
+    node.pass(1s);
+    REQUIRE_FALSE(node.is_home());
+    CHECK_FALSE(keeps(touch, node.digest));
+}
+
 TEST_CASE("the directory's word is none to give up a copy on: who is named is asked") {
     // It had lost the bytes, and nobody had told the directory.
     Leaver node;
