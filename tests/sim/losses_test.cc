@@ -300,4 +300,36 @@ TEST_CASE("a tag that is written over one of a clock that is ahead is seen") {
     survives(tag_of_a_clock_that_is_ahead);
 }
 
+TEST_CASE("a blob whose three owners in the directory die together is found all the same") {
+    // They keep their places for two minutes, and nobody else is told who has it: pulls were refused for so long.
+    for (const std::size_t count : {5, 24}) {
+        CAPTURE(count);
+        SmallMesh mesh(1, count);
+        REQUIRE(mesh.start_all());
+        REQUIRE(mesh.push(0));
+        const auto& blobs = mesh.clients.blobs();
+        const auto owners_of = [&](std::size_t blob) {
+            Owners owners;
+            for (const auto& node : mesh.nodes) owners.on_member(mesh.world.now(), node->core().gossip().self());
+            return owners.of(shard_of(blobs[blob].digest));
+        };
+        std::size_t blob = 0;
+        for (; std::ranges::count(owners_of(blob), mesh.nodes[0]->id()) > 0; ++blob) {
+            if (blob + 1 == blobs.size()) REQUIRE(mesh.push(0));
+        }
+        const auto owners = owners_of(blob);
+        SimNode* asker = nullptr;
+        for (const auto& node : mesh.nodes) {
+            if (std::ranges::count(owners, node->id()) > 0) node->power_cut();
+            if (node->running() && !node->store().find(blobs[blob].digest)) asker = node.get();
+        }
+        REQUIRE(asker != nullptr);
+        std::optional<bool> pulled;
+        mesh.clients.pull(asker->index(), blob, 0, blobs[blob].bytes.size(), [&](bool ok) { pulled = ok; });
+        mesh.world.run_for(5s);
+        CHECK(pulled == true);
+        CHECK_FALSE(mesh.world.failure());
+    }
+}
+
 }  // namespace fastreg::sim

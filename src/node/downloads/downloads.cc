@@ -23,6 +23,8 @@ transfer::ChunkOutcome transfer_outcome(store::ChunkOutcome outcome) {
 
 namespace {
 
+constexpr std::size_t kGuessedMax = 64;  // members that are asked for a blob when no owner says who has it
+
 /// "1a2b3c4d:12,5e6f7a8b:3:rdma,upstream:1": who sent how many chunks, those that sent most first.
 std::string senders(const NodeId& self, std::vector<transfer::SourceShare> shares) {
     constexpr std::size_t kNamed = 8;
@@ -286,6 +288,14 @@ void Downloads::on_lookup_failed(const directory::LookupFailed& failed) {
         meters->looked_up(Meters::Lookup::failed, parts_.now() - open->second.since);
     }
     lookups_.erase(open);
+    // Owners that died together keep their places for minutes. Homes are placed by the same rank, and in a small mesh
+    // these are all members.
+    if (failed.why.code == Errc::unavailable) {
+        for (const NodeId& node : parts_.owners.ranked(shard_of(failed.digest), kGuessedMax)) {
+            if (!parts_.owners.reachable(node)) continue;
+            parts_.transfer.on_holder(parts_.now(), failed.digest, {node, false}, parts_.transfer_out);
+        }
+    }
     parts_.transfer.on_lookup_failed(parts_.now(), failed.digest, parts_.transfer_out);
     fetch_first_hand(failed.digest);
 }
