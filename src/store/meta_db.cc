@@ -9,7 +9,7 @@
 namespace fastreg::store {
 namespace {
 
-constexpr std::array<Migration, 1> kMetaMigrations = {
+constexpr std::array<Migration, 2> kMetaMigrations = {
     // 1
     "CREATE TABLE identity(name TEXT PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID;"
     "CREATE TABLE rows(repo TEXT, key TEXT, value BLOB NOT NULL, hlc INTEGER NOT NULL,"
@@ -17,6 +17,8 @@ constexpr std::array<Migration, 1> kMetaMigrations = {
     "CREATE TABLE blobs(digest BLOB PRIMARY KEY, size INTEGER NOT NULL, since INTEGER NOT NULL,"
     " flags INTEGER NOT NULL) WITHOUT ROWID;"
     "CREATE TABLE peers(node BLOB PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID;",
+    // 2
+    "CREATE TABLE pins(name TEXT, digest BLOB, PRIMARY KEY(name, digest)) WITHOUT ROWID;",
 };
 
 /// False when a damaged row holds anything else.
@@ -175,6 +177,31 @@ Status MetaDb::replace_peers(const std::vector<PeerRecord>& peers) {
     FR_TRY(db_.exec("DELETE FROM peers"));
     for (const auto& peer : peers) {
         FR_TRY(put_peer_.bind(1, ByteView(peer.node.bytes)).bind(2, ByteView(peer.value)).run());
+    }
+    return {};
+}
+
+Result<std::vector<PinRecord>> MetaDb::pins() {
+    FR_TRY_ASSIGN(Stmt stmt, db_.prepare("SELECT name, digest FROM pins ORDER BY name, digest"));
+    std::vector<PinRecord> pins;
+    for (;;) {
+        FR_TRY_ASSIGN(const bool more, stmt.step());
+        if (!more) return pins;
+        const auto digest = digest_of_key(stmt.bytes(1));
+        if (!digest) continue;
+        if (pins.empty() || pins.back().name != stmt.text(0)) pins.push_back({std::string(stmt.text(0)), {}});
+        pins.back().blobs.push_back(*digest);
+    }
+}
+
+Status MetaDb::replace_pin(const PinRecord& pin) {
+    const std::string_view name = pin.name;
+    FR_TRY_ASSIGN(Stmt erase, db_.prepare("DELETE FROM pins WHERE name = ?1"));
+    FR_TRY(erase.bind(1, name).run());
+    FR_TRY_ASSIGN(Stmt put, db_.prepare("INSERT INTO pins VALUES(?1, ?2)"));
+    for (const Digest& digest : pin.blobs) {
+        const Bytes key = digest_key(digest);
+        FR_TRY(put.bind(1, name).bind(2, ByteView(key)).run());
     }
     return {};
 }

@@ -63,6 +63,10 @@ class MetaDb {
     [[nodiscard]] Result<std::vector<PeerRecord>> peers();
     Status replace_peers(const std::vector<PeerRecord>& peers);
 
+    /// In the order of the names.
+    [[nodiscard]] Result<std::vector<PinRecord>> pins();
+    Status replace_pin(const PinRecord& pin);
+
     /// A consistent copy, by SQLite's online backup, through the same VFS. Makes `path`, which must not
     /// exist, and does not sync it; after an error it may be there in part.
     Status copy_to(const std::string& path, const std::string& vfs);

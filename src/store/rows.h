@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <string>
+#include <vector>
 
 #include "base/bytes.h"
 #include "base/digest.h"
@@ -36,6 +37,14 @@ struct PeerRecord {
     Bytes value;
 
     bool operator==(const PeerRecord&) const = default;
+};
+
+/// What an operator has pinned under one name. It keeps no blob by itself: Store::set_pinned does.
+struct PinRecord {
+    std::string name;
+    std::vector<Digest> blobs;  // ascending
+
+    bool operator==(const PinRecord&) const = default;
 };
 
 /// A blob that this node must keep for the mesh.

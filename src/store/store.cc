@@ -41,6 +41,9 @@ std::vector<Row> Store::take_rows() {
 std::vector<PeerRecord> Store::take_peers() {
     return std::exchange(impl_->loaded_peers, {});
 }
+std::vector<PinRecord> Store::take_pins() {
+    return std::exchange(impl_->loaded_pins, {});
+}
 
 std::vector<HomeRecord> Store::homes() const {
     std::vector<HomeRecord> homes;
@@ -199,6 +202,9 @@ void Store::set_home(const Digest& digest, std::uint64_t size, bool home, Done d
 }
 void Store::set_pinned(const Digest& digest, std::uint64_t size, bool pinned, Done done) {
     impl_->set_flag(digest, size, kPinned, pinned, std::move(done));
+}
+void Store::save_pin(PinRecord pin, Done done) {
+    impl_->index.meta([pin = std::move(pin)](MetaDb& meta) { return meta.replace_pin(pin); }, std::move(done));
 }
 void Store::save_peers(std::vector<PeerRecord> peers, Done done) {
     impl_->index.meta(

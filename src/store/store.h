@@ -135,6 +135,7 @@ class Store {
     /// All rows of meta.db as they were at the start; empty when called again.
     [[nodiscard]] std::vector<Row> take_rows();
     [[nodiscard]] std::vector<PeerRecord> take_peers();
+    [[nodiscard]] std::vector<PinRecord> take_pins();
     /// Homes of this node, whether or not their bytes are here, in the order of the digests.
     [[nodiscard]] std::vector<HomeRecord> homes() const;
     [[nodiscard]] std::optional<BlobInfo> find(const Digest& digest) const;
@@ -251,6 +252,8 @@ class Store {
     void erase_rows(std::vector<RowKey> keys, Done done);
     void set_home(const Digest& digest, std::uint64_t size, bool home, Done done);
     void set_pinned(const Digest& digest, std::uint64_t size, bool pinned, Done done);
+    /// Replaces what was saved under its name; one without blobs is erased.
+    void save_pin(PinRecord pin, Done done);
     /// What is garbage before long; the last word before close(). After an orderly stop the next run gets it, once.
     void save_unlinked(std::vector<UnlinkedBlob> blobs);
     [[nodiscard]] std::vector<UnlinkedBlob> take_unlinked();

@@ -79,6 +79,7 @@ class Store::Impl : public std::enable_shared_from_this<Impl> {
     std::map<Digest, BlobRecord> records;  // the blobs table of meta.db, as committed
     std::vector<Row> loaded_rows;
     std::vector<PeerRecord> loaded_peers;
+    std::vector<PinRecord> loaded_pins;
 
     /// A partial blob on the disk; `open` while somebody may be filling it.
     struct Slot {

@@ -138,6 +138,7 @@ Status Store::Impl::load_meta() {
     FR_TRY_ASSIGN(const auto epoch, meta.boot_epoch());
     FR_TRY_ASSIGN(loaded_rows, meta.rows());
     FR_TRY_ASSIGN(loaded_peers, meta.peers());
+    FR_TRY_ASSIGN(loaded_pins, meta.pins());
     FR_TRY_ASSIGN(const auto kept, meta.blobs());
     for (const auto& record : kept) records.emplace(record.digest, record);
     if (node) identity.node = *node;

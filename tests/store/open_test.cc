@@ -182,7 +182,7 @@ TEST_CASE("a second process is refused and told who is there") {
 
 TEST_CASE("databases of a newer version are refused, both versions named") {
     // A downgrade must not misread what it does not know.
-    const std::pair<const char*, int> databases[] = {{"/data/meta.db", 1}, {"/data/cache.db", 4}};
+    const std::pair<const char*, int> databases[] = {{"/data/meta.db", 2}, {"/data/cache.db", 4}};
     for (const auto& [name, newest] : databases) {
         Rig rig;
         rig.close();
@@ -207,6 +207,26 @@ TEST_CASE("databases of a newer version are refused, both versions named") {
         set_user_version(rig.fs, name, newest);
         CHECK(rig.try_open());
     }
+}
+
+TEST_CASE("a meta.db of before pins had names is brought up to date, and keeps who the node is") {
+    Rig rig;
+    const NodeId node = rig.store->identity().node;
+    rig.close();
+    {
+        Vfs vfs(rig.fs);
+        auto db = Db::open("/data/meta.db", vfs.name());
+        REQUIRE(db);
+        REQUIRE(db->exec("PRAGMA locking_mode=EXCLUSIVE; DROP TABLE pins; PRAGMA user_version=1;"
+                         "PRAGMA wal_checkpoint(TRUNCATE)"));
+    }
+    rig.open();
+    CHECK(rig.store->identity().node == node);
+    const PinRecord pin{"team/app:v1", {make_blob(10, 1).digest}};
+    rig.store->save_pin(pin, [](const Status& saved) { CHECK(saved); });
+    rig.close();
+    rig.open();
+    CHECK(rig.store->take_pins() == std::vector{pin});
 }
 
 TEST_CASE("a cache.db of an older version is brought up to date, and its chunk maps are checked") {
