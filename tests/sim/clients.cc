@@ -22,7 +22,7 @@ Block pushed_block(ByteView bytes) {
     static const auto pool = BlockPool::create(256U << 10U, 16);
     Block block = pool->try_take();
     if (!block) block = BlockPool::create(256U << 10U, 1)->try_take();
-    std::ranges::copy(bytes, block.room().begin());
+    std::memcpy(block.room().data(), bytes.data(), bytes.size());
     block.set_filled(bytes.size());
     return block;
 }
@@ -55,6 +55,7 @@ struct Clients::Pull {
     Instant since;
     std::function<void(bool)> done;
     node::StreamId stream = 0;
+    std::function<void()> refused = {};
 };
 
 void Clients::act() {
@@ -101,10 +102,9 @@ std::size_t Clients::make_blob(std::uint64_t size) {
     Rng rng = world_.rng.fork();
     BlobTruth truth;
     truth.bytes.resize(size);
-    std::uint64_t word = 0;
-    for (std::size_t i = 0; i < size; ++i) {
-        if (i % 8 == 0) word = rng.next();
-        truth.bytes[i] = static_cast<std::byte>(word >> (i % 8 * 8));
+    for (std::size_t i = 0; i < size; i += 8) {
+        const std::uint64_t word = rng.next();
+        std::memcpy(&truth.bytes[i], &word, std::min<std::size_t>(8, size - i));
     }
     truth.digest = digest_of(world_.rng.chance(0.1) ? HashAlg::sha512 : HashAlg::sha256, truth.bytes);
     for (std::size_t i = 0; i < blobs_.size(); ++i) {
@@ -338,8 +338,8 @@ void Clients::read_elsewhere(const std::string& repo, const std::string& tag) {
     }
 }
 
-void Clients::check_read(const std::string& repo, const std::string& tag, Instant start,
-                         const std::optional<Digest>& got) {
+bool Clients::may_read(const std::string& repo, const std::string& tag, Instant start,
+                       const std::optional<Digest>& got) {
     const auto& writes = keys_[{repo, tag}];
     // Of the writes acknowledged before the read began, the last to begin: what was certainly over before
     // that one began may not be seen any more.
@@ -347,12 +347,17 @@ void Clients::check_read(const std::string& repo, const std::string& tag, Instan
     for (const auto& write : writes) {
         if (write.end < start) settled = std::max(settled, write.start);
     }
-    bool possible = false;
-    if (!got && settled.ns == std::numeric_limits<std::int64_t>::min()) possible = true;
-    for (const auto& write : writes) {
-        if (write.value == got && write.end >= settled) possible = true;
+    if (settled.ns == std::numeric_limits<std::int64_t>::min()) {
+        if (!got) return true;
+    } else if (old_answers_) {
+        settled = settled - 1ms;  // between two parts stamps decide, which count milliseconds
     }
-    if (!possible) {
+    return std::ranges::any_of(writes, [&](const auto& write) { return write.value == got && write.end >= settled; });
+}
+
+void Clients::check_read(const std::string& repo, const std::string& tag, Instant start,
+                         const std::optional<Digest>& got) {
+    if (!old_answers_ && !may_read(repo, tag, start, got)) {
         world_.broken("a read of " + repo + ":" + tag + " gives " + brief(got) +
                       ", older than a write that was acknowledged before it");
     }
@@ -391,6 +396,7 @@ void Clients::pull(std::size_t node, std::size_t blob, std::uint64_t begin, std:
     auto pull = std::make_shared<Pull>();
     *pull = {next_++, node, nodes_[node]->life(), blob, begin, end, world_.now(), std::move(done)};
     pulls_.emplace(pull->id, pull);
+    if (watch_pull) pull->refused = watch_pull(node, truth);
     node::Core& core = nodes_[node]->core();
     const auto info = core.store().find(truth.digest);
     if (info && info->verified) {
@@ -440,7 +446,7 @@ bool Clients::compare(Pull& pull, store::File& file, std::uint64_t to) {
     const auto got = file.pread(bytes, pull.at);
     if (!got || *got != bytes.size()) return false;  // a bad disk: the client's connection breaks
     if (!bytes.empty() && std::memcmp(bytes.data(), truth.bytes.data() + pull.at, bytes.size()) != 0 &&
-        !spoiled(pull.node)) {
+        spoiled != std::pair(pull.node, truth.digest)) {
         world_.broken("node " + std::to_string(pull.node) + " gave a client wrong bytes of " +
                       truth.digest.brief() + " behind " + std::to_string(pull.at));
     }
@@ -479,7 +485,9 @@ void Clients::on_news(const std::shared_ptr<Pull>& pull, const node::StreamNews&
 
 void Clients::end_pull(const std::shared_ptr<Pull>& pull, bool ok) {
     if (pulls_.erase(pull->id) == 0) return;
-    if (nodes_[pull->node]->life() == pull->life) pull->done(ok);
+    if (nodes_[pull->node]->life() != pull->life) return;
+    if (!ok && pull->refused) pull->refused();
+    pull->done(ok);
 }
 
 std::uint64_t Clients::asked(std::size_t node) {

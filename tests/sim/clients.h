@@ -54,9 +54,15 @@ class Clients {
     void pull(std::size_t node, std::size_t blob, std::uint64_t begin, std::uint64_t end,
               std::function<void(bool)> done);
 
-    /// Bytes of this node's copy were changed behind its back.
-    void spoil(std::size_t node) { spoiled_.insert(node); }
-    [[nodiscard]] bool spoiled(std::size_t node) const { return spoiled_.contains(node); }
+    /// {node, blob}: that copy was changed behind the node's back. Its own clients get it as it is until it is verified.
+    std::optional<std::pair<std::size_t, Digest>> spoiled;
+    /// Asked at the beginning of each pull; what it gives is called when the node says that it cannot.
+    std::function<std::function<void()>(std::size_t node, const BlobTruth&)> watch_pull;
+    /// Two parts of the mesh answer each for itself: from now on no read is held against what was acknowledged.
+    void expect_old_answers() { old_answers_ = true; }
+    /// Whether a read that began at `start` may give this.
+    [[nodiscard]] bool may_read(const std::string& repo, const std::string& tag, Instant start,
+                                const std::optional<Digest>& got);
     void check_stuck();
     /// Once, a moment after a client was promised something: before anything more is done about it.
     void on_next_promise(std::function<void()> job) { on_promise_ = std::move(job); }
@@ -110,10 +116,10 @@ class Clients {
     void ended(std::uint64_t question) { questions_.erase(question); }
     void promised();
 
-    std::set<std::size_t> spoiled_;
     std::map<std::uint64_t, Question> questions_;
     std::function<void()> on_promise_;
     bool pushes_ = true;
+    bool old_answers_ = false;
     std::uint64_t next_ = 1;
 };
 

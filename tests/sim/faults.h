@@ -3,6 +3,7 @@
 
 #include <array>
 #include <cstdint>
+#include <optional>
 #include <string_view>
 #include <vector>
 
@@ -70,6 +71,14 @@ inline constexpr std::array<std::string_view, 3> kLargeSizes = {"nodes.19-29", "
     return nodes < 19 ? "nodes.3-18" : kLargeSizes[nodes < 30 ? 0 : nodes < 41 ? 1 : 2];
 }
 
+/// A fault that outlasts the grace of owners, and now and then the ten minutes after which homes are replaced.
+enum class Outage : std::uint8_t {
+    split,    // both parts go on
+    absence,  // a node is off, and comes back with what it had
+    death,    // it comes back with a new disk
+};
+inline constexpr std::array<std::string_view, 3> kOutageNames = {"outage.split", "outage.absence", "outage.death"};
+
 struct Plan {
     static constexpr std::uint64_t kLargeEvery = 40;
     static constexpr std::uint64_t kAllSizesIn = 5 * kLargeEvery;
@@ -90,55 +99,14 @@ struct Plan {
     bool gc = false;
     Duration gc_grace{};
 
-    [[nodiscard]] static Plan draw(std::uint64_t seed, Rng& rng) {
-        Plan plan = draw_all(seed, rng);
-        if (seed % kGcEvery != 1) return plan;
-        plan.gc = true;
-        plan.gc_grace = Duration{300'000'000 + static_cast<std::int64_t>(rng.below(2'700'000'000))};
-        for (std::uint64_t times = rng.below(4); times > 0; --times) {
-            const auto span = static_cast<std::uint64_t>(plan.active.count());
-            plan.events.push_back({Duration{static_cast<std::int64_t>(rng.below(span))}, Fault::gc});
-        }
-        return plan;
-    }
+    /// Of so many seeds one has an outage, beside its other faults; the kinds take turns.
+    static constexpr std::uint64_t kOutageEvery = 25;
+    std::optional<Outage> outage;
+    Duration outage_from{}, outage_until{};
 
-    [[nodiscard]] static Plan draw_all(std::uint64_t seed, Rng& rng) {
-        Plan plan;
-        const auto size = rng.below(1000);
-        plan.nodes = size < 850 ? 3 + rng.below(3) : size < 960 ? 6 + rng.below(5) : 11 + rng.below(8);
-        // Each size of 19 to 50 once in 32 such seeds, far ones one after the other; the first of them has 50.
-        if (seed % kLargeEvery == 0) plan.nodes = 19 + (seed / kLargeEvery * 13 + 18) % 32;
-        plan.blob_max = rng.chance(0.03) ? 10U << 20U : rng.chance(0.15) ? 3U << 20U : 500U << 10U;
-        plan.latency = Duration{100'000 + static_cast<std::int64_t>(rng.below(3'000'000))};
-        plan.rate = 2'000'000 + rng.below(100'000'000);
-        plan.active = Duration{8'000'000'000 + static_cast<std::int64_t>(rng.below(12'000'000'000))};
-        plan.between_clients = Duration{100'000'000 + static_cast<std::int64_t>(rng.below(300'000'000))};
-        bool destroyed = false;
-        // Three to six kinds, each up to three times; one run in twenty is calm.
-        if (rng.chance(0.05)) return plan;
-        for (std::uint64_t kinds = 3 + rng.below(4); kinds > 0;) {
-            const auto fault = static_cast<Fault>(rng.below(kDrawnFaults));
-            if (destroys(fault) && destroyed) continue;
-            destroyed = destroyed || destroys(fault);
-            const bool once = destroys(fault) || fault == Fault::loss;
-            for (std::uint64_t times = once ? 1 : 1 + rng.below(3); times > 0; --times) {
-                const auto span = static_cast<std::uint64_t>(plan.active.count());
-                plan.events.push_back({Duration{static_cast<std::int64_t>(rng.below(span))}, fault});
-            }
-            --kinds;
-        }
-        // One copy of everything: nothing may be lost by a leave, or for want of room, where no disk is.
-        if (!destroyed && rng.chance(0.3)) plan.replicas = 1;
-        destroyed = destroyed || plan.replicas == 1;
-        // A disk is lost while somebody else is away: the hardest thing for rows.
-        if (!destroyed && rng.chance(0.5)) {
-            const auto at = static_cast<std::int64_t>(rng.below(static_cast<std::uint64_t>(plan.active.count())));
-            const std::array<Fault, 4> away = {Fault::crash, Fault::power_cut, Fault::partition, Fault::one_way_cut};
-            plan.events.push_back({Duration{at}, away[rng.below(away.size())]});
-            plan.events.push_back({Duration{at + static_cast<std::int64_t>(rng.below(500'000'000))}, Fault::wipe});
-        }
-        return plan;
-    }
+    [[nodiscard]] static Plan draw(std::uint64_t seed, Rng& rng);
+    /// So many times as long as otherwise clients wait between their turns: little happens in the midst of an outage.
+    [[nodiscard]] std::int64_t slowness(Duration at) const;
 };
 
 }  // namespace fastreg::sim

@@ -163,6 +163,13 @@ void GcClients::remove(std::size_t node, std::size_t image) {
 
 // --- what was promised -----------------------------------------------------------------------------
 
+void GcClients::forget_promises(const std::function<bool(const Digest&)>& lost) {
+    for (Image& image : images_) {
+        const auto is_lost = [&](std::size_t at) { return lost(layers_[at].digest); };
+        if (lost(image.digest) || std::ranges::any_of(image.layers, is_lost)) image.promised = false;
+    }
+}
+
 void GcClients::check() {
     for (const Image& image : images_) {
         if (!image.promised) continue;
@@ -181,7 +188,7 @@ void GcClients::check() {
 void GcClients::read(std::size_t node, std::size_t image, std::function<void(bool)> done) {
     const auto deletes = images_[image].deletes;
     const auto judge = [this, image, deletes, node, done](const Digest& what, unsigned status) {
-        if (status == 404 && images_[image].deletes == deletes) {
+        if (status == 404 && images_[image].deletes == deletes && !old_answers_) {
             world_.broken("node " + std::to_string(node) + " does not know " + what.brief() + " of the acknowledged " +
                           images_[image].digest.brief());
         }

@@ -10,12 +10,8 @@ namespace fastreg::sim {
 namespace {
 
 constexpr std::uint64_t kCatalogEvery = 8;  // events; a blob at random each time
+constexpr Duration kAfterCuts = 60s;        // R7: one mesh again
 constexpr std::size_t kOpenRequestsMax = 2'000;  // of so few clients: more means that some never end
-
-std::string blob_path(const Digest& digest) {
-    const std::string hex = digest.hex();
-    return std::string(kDataDir) + "/blobs/" + std::string(name_of(digest.alg)) + "/" + hex.substr(0, 2) + "/" + hex;
-}
 
 }  // namespace
 
@@ -27,6 +23,37 @@ Invariants::Invariants(World& world, Network& network, Nodes& nodes, Clients& cl
     network_.watch.hears = [this](std::size_t node, const wire::Frame& frame, const std::function<void()>& hear) {
         on_heard(node, frame, hear);
     };
+    clients_.watch_pull = [this](std::size_t node, const BlobTruth& blob) { return watch_pull(node, blob); };
+}
+
+void Invariants::expect_trouble(Duration span) { calm_from_ = std::max(calm_from_, world_.now() + span + kAfterCuts); }
+
+/// "What was acknowledged can be read while a replica lives", whatever else dies or lies meanwhile.
+std::function<void()> Invariants::watch_pull(std::size_t node, const BlobTruth& blob) {
+    if (!blob.replicated || world_.now() < calm_from_) return {};
+    for (const auto& home : nodes_) {
+        if (!could_give(*home, *nodes_[node], blob.digest)) continue;
+        world_.count("pull.owed");
+        return [this, node, &home, life = home->life(), digest = blob.digest, began = world_.now()] {
+            if (began < calm_from_ || home->life() != life || !could_give(*home, *nodes_[node], digest)) return;
+            world_.broken("node " + std::to_string(node) + " refuses " + digest.brief() + ", of which node " +
+                          std::to_string(home->index()) + " is a home all the while");
+        };
+    }
+    return {};
+}
+
+/// Both run, know that of each other, and have nothing wrong with their disks; the home has told no lie.
+bool Invariants::could_give(SimNode& home, SimNode& to, const Digest& digest) const {
+    for (const auto& [node, other] : {std::pair(&home, &to), std::pair(&to, &home)}) {
+        if (!node->running() || !other->running() || liars_.contains(node->index()) || !trusts_disk(node->index())) {
+            return false;
+        }
+        const Member* member = node->core().gossip().find(other->id());
+        if (member == nullptr || member->boot_epoch != other->core().gossip().self().boot_epoch) return false;
+    }
+    const auto info = home.store().find(digest);
+    return info && info->home;
 }
 
 /// "A peer is never told of a chunk whose link was not checked."
@@ -45,7 +72,7 @@ void Invariants::on_sent(std::size_t node, const wire::TransferMessage& message)
 /// "A death learned by comparing tables is a suspicion until the subject had its say."
 void Invariants::on_heard(std::size_t node, const wire::Frame& frame, const std::function<void()>& hear) {
     std::vector<NodeId> alive;
-    const auto sync_type = wire::encode(wire::GossipMessage{wire::SyncBuckets{}, {}}).type;
+    static const auto sync_type = wire::encode(wire::GossipMessage{wire::SyncBuckets{}, {}}).type;
     if (frame.type == sync_type) {
         const auto message = wire::decode_gossip(frame);
         const auto* buckets = message ? std::get_if<wire::SyncBuckets>(&message->body) : nullptr;

@@ -24,6 +24,8 @@ class Invariants {
     /// Its disk failed, filled up or flipped: what it acknowledged alone may be gone.
     void distrust_disk(std::size_t node) { bad_disks_.insert(node); }
     [[nodiscard]] bool trusts_disk(std::size_t node) const { return !bad_disks_.contains(node); }
+    /// For so long some nodes do not reach others, and a pull may be refused though a copy lives.
+    void expect_trouble(Duration span);
     /// Peers may blame it and be right.
     void expect_blame(std::size_t node) { liars_.insert(node); }
     /// Who says of whom that it lied, and it did not. At no time.
@@ -44,6 +46,8 @@ class Invariants {
     void on_sent(std::size_t node, const wire::TransferMessage& message);
     void on_heard(std::size_t node, const wire::Frame& frame, const std::function<void()>& hear);
     [[nodiscard]] std::optional<std::string> honest_with(bool (*wrong)(const transfer::PeerTotals&)) const;
+    [[nodiscard]] std::function<void()> watch_pull(std::size_t node, const BlobTruth& blob);
+    [[nodiscard]] bool could_give(SimNode& home, SimNode& to, const Digest& digest) const;
     void check_sums(SimNode& node);
     void check_room(SimNode& node);
     void check_view(SimNode& node);
@@ -59,6 +63,7 @@ class Invariants {
     std::map<NodeId, SimNode*> by_id_;  // those that run
     std::set<std::size_t> bad_disks_;
     std::set<std::size_t> liars_;
+    Instant calm_from_;
 };
 
 }  // namespace fastreg::sim

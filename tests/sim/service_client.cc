@@ -10,15 +10,10 @@ namespace fastreg::sim {
 namespace {
 
 Block block_of(ByteView bytes) {
-    Block block = BlockPool::create(256U << 10U, 1)->try_take();
+    Block block = BlockPool::create((bytes.size() / 4096 + 1) * 4096, 1)->try_take();
     std::ranges::copy(bytes, block.room().begin());
     block.set_filled(bytes.size());
     return block;
-}
-
-std::string path_of(const Digest& digest) {
-    const std::string hex = digest.hex();
-    return std::string(kDataDir) + "/blobs/" + std::string(name_of(digest.alg)) + "/" + hex.substr(0, 2) + "/" + hex;
 }
 
 std::string descriptor(const Digest& digest, std::size_t size, const char* type) {
@@ -73,7 +68,7 @@ std::string manifest_of(const std::vector<std::pair<Digest, std::size_t>>& layer
 
 bool on_some_disk(const std::vector<std::unique_ptr<SimNode>>& nodes, const Digest& digest, std::uint64_t size) {
     return std::ranges::any_of(
-        nodes, [&](const auto& node) { return node->fs().contents(path_of(digest)).size() == size; });
+        nodes, [&](const auto& node) { return node->fs().contents(blob_path(digest)).size() == size; });
 }
 
 }  // namespace fastreg::sim

@@ -2,6 +2,7 @@
 #include "tests/sim/sim_net.h"
 
 #include <algorithm>
+#include <cstring>
 
 #include "base/block_pool.h"
 #include "base/chain.h"
@@ -24,7 +25,7 @@ Block chunk_block(ByteView bytes) {
     static const auto pool = BlockPool::create(wire::kDataPieceMax, 64);
     Block block = pool->try_take();
     if (!block) block = BlockPool::create(wire::kDataPieceMax, 1)->try_take();
-    std::ranges::copy(bytes, block.room().begin());
+    std::memcpy(block.room().data(), bytes.data(), bytes.size());
     block.set_filled(bytes.size());
     return block;
 }

@@ -115,6 +115,8 @@ class Network {
 
     // Faults.
     void block(std::size_t from, std::size_t to, bool blocked);
+    /// These and all others do not reach each other, whatever block() says.
+    void split_off(std::set<std::size_t> part) { part_ = std::move(part); }
     void heal();
     void break_links(std::size_t a, std::size_t b);
     void set_lie(std::size_t index, Lie lie) { hosts_[index].lie = lie; }
@@ -129,10 +131,10 @@ class Network {
     void set_rate(std::size_t index, std::uint64_t rate) { hosts_[index].rate = rate; }
 
     [[nodiscard]] bool blocked(std::size_t from, std::size_t to) const {
-        return blocked_.contains({from, to});
+        return blocked_.contains({from, to}) || part_.contains(from) != part_.contains(to);
     }
 
-    [[nodiscard]] bool any_blocked() const { return !blocked_.empty(); }
+    [[nodiscard]] bool any_blocked() const { return !blocked_.empty() || !part_.empty(); }
 
   private:
     friend class Port;
@@ -183,6 +185,7 @@ class Network {
     std::map<Endpoint, std::size_t> addresses_;
     std::map<LinkKey, Link> links_;
     std::set<std::pair<std::size_t, std::size_t>> blocked_;
+    std::set<std::size_t> part_;
     std::map<std::pair<std::size_t, std::size_t>, Instant> late_last_;  // late frames keep their order, too
     std::map<std::uint64_t, Instant> heard_;  // by the hash of a frame, to count those that come twice
 };

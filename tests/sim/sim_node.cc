@@ -3,6 +3,11 @@
 
 namespace fastreg::sim {
 
+std::string blob_path(const Digest& digest) {
+    const std::string hex = digest.hex();
+    return std::string(kDataDir) + "/blobs/" + std::string(name_of(digest.alg)) + "/" + hex.substr(0, 2) + "/" + hex;
+}
+
 SimNode::SimNode(World& world, Network& network, std::size_t index, node::CoreOptions options)
     : world_(world),
       network_(network),
@@ -115,15 +120,12 @@ void SimNode::close(std::function<void()> then) {
     });
 }
 
-bool SimNode::flip_bit() {
+std::optional<Digest> SimNode::flip_bit() {
     const auto blobs = store_->list();
-    if (blobs.empty()) return false;
+    if (blobs.empty()) return std::nullopt;
     const auto& entry = blobs[rng_.below(blobs.size())];
-    if (entry.info.size == 0) return false;
-    const std::string hex = entry.digest.hex();
-    const std::string path = std::string(kDataDir) + "/blobs/" + std::string(name_of(entry.digest.alg)) + "/" +
-                             hex.substr(0, 2) + "/" + hex;
-    return fs_->flip_bit(path, rng_.below(entry.info.size), 3);
+    if (entry.info.size == 0 || !fs_->flip_bit(blob_path(entry.digest), rng_.below(entry.info.size), 3)) return {};
+    return entry.digest;
 }
 
 }  // namespace fastreg::sim

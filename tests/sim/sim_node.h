@@ -16,6 +16,8 @@ namespace fastreg::sim {
 
 inline constexpr const char* kDataDir = "/data";
 
+[[nodiscard]] std::string blob_path(const Digest& digest);
+
 class SimNode {
   public:
     SimNode(World& world, Network& network, std::size_t index, node::CoreOptions options);
@@ -37,8 +39,8 @@ class SimNode {
     void wipe();
     /// Other addresses from the next start on.
     void move();
-    /// Flips a bit in the file of a complete blob; false when there is none.
-    bool flip_bit();
+    /// Flips a bit in the file of a complete blob, and says of which; nothing when there is none.
+    std::optional<Digest> flip_bit();
 
     [[nodiscard]] bool moved() const { return moves_ > 0; }
     [[nodiscard]] bool running() const { return core_ != nullptr && !stopping_ && !world_.stands(index_); }

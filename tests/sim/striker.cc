@@ -1,0 +1,356 @@
+// What each fault does to the stage.
+#include "tests/sim/striker.h"
+
+#include <algorithm>
+#include <cerrno>
+#include <set>
+
+#include "base/owners.h"
+
+namespace fastreg::sim {
+
+void Striker::strike(Fault fault) {
+    if (stage_.healed) return;
+    const std::size_t i = world_.rng.below(nodes_.size());
+    SimNode& node = *nodes_[i];
+    const std::size_t other = (i + 1 + world_.rng.below(nodes_.size() - 1)) % nodes_.size();
+    const bool needs_process = fault != Fault::loss && fault != Fault::link_break &&
+                               fault != Fault::partition && fault != Fault::one_way_cut &&
+                               fault != Fault::blackout;
+    if (needs_process && !node.running()) return;
+    // By design (docs/PROTOCOL.md, "Repositories") a mesh of three takes the word of the one that is left
+    // when a second one is away and the third has a new disk. That alone is spared: what the one that is
+    // left has missed is then not seen.
+    if (nodes_.size() == 3 && takes_away(fault) && copying()) return;
+    // One member is replaced at a time: of two the rows may be gone. And none beside a node of the version before,
+    // which does not say whom it counts as an owner.
+    const bool replaces = fault == Fault::wipe || fault == Fault::leave;
+    if (replaces && (replacing() || network_.any_old())) return;
+    if (fault == Fault::old_version && (replacing() || copying())) return;
+    if (fault == Fault::wipe) {
+        const bool away = !stage_.all_running() || network_.any_blocked() || world_.now() < flaps_until_;
+        if (nodes_.size() == 3 && away) {
+            world_.after(1s, [this, fault] { strike(fault); });
+            return;
+        }
+        if (away) world_.count("fault." + std::string(name_of(fault)) + "_while_away");
+        wiped_ = i;
+    }
+    world_.count("fault." + std::string(name_of(fault)));
+    world_.note("fault " + std::string(name_of(fault)) + " node " + std::to_string(i));
+    const Duration span{1'000'000'000 + static_cast<std::int64_t>(world_.rng.below(8'000'000'000))};
+    if (fault == Fault::partition || fault == Fault::one_way_cut || fault == Fault::flap || fault == Fault::pause) {
+        invariants_.expect_trouble(2 * span + 8s);
+    }
+    switch (fault) {
+        case Fault::loss:
+            network_.options.loss = 0.01 + 0.1 * world_.rng.unit();
+            break;
+        case Fault::link_break:
+            network_.break_links(i, other);
+            break;
+        case Fault::partition:
+        case Fault::one_way_cut:
+            cut(fault == Fault::one_way_cut, span);
+            break;
+        case Fault::crash:
+            node.crash();
+            stage_.start_later(i);
+            break;
+        case Fault::power_cut:
+            node.power_cut();
+            stage_.start_later(i);
+            break;
+        case Fault::move:
+            node.crash();
+            node.move();
+            stage_.start_later(i);
+            break;
+        case Fault::restart:
+            node.stop([this, i] { stage_.start_later(i); });
+            break;
+        case Fault::wipe:
+            node.power_cut();
+            node.wipe();
+            stage_.start_later(i);
+            break;
+        case Fault::slow_node:
+            // Its link takes whole pieces in turn, where TCP shares it: a sender may seem silent for many seconds.
+            invariants_.expect_trouble(stage_.plan.active);
+            network_.set_rate(i, 100'000 + world_.rng.below(1'000'000));
+            break;
+        case Fault::slow_disk:
+            node.executor().set_slow(true);
+            world_.after(span, [&node, life = node.life()] {
+                if (node.life() == life) node.executor().set_slow(false);
+            });
+            break;
+        case Fault::wrong_bytes: lie(i, Lie::wrong_bytes); break;
+        case Fault::forged_chain: lie(i, Lie::forged_chain); break;
+        case Fault::claims_all: lie(i, Lie::claims_all); break;
+        case Fault::silent: lie(i, i % 2 == 0 ? Lie::silent : Lie::withholds_links); break;
+        case Fault::disk_full:
+            invariants_.expect_blame(i);
+            node.fs().set_capacity(world_.rng.below(2U << 20U));
+            world_.after(span, [&node] { node.fs().set_capacity(1ULL << 40U); });
+            break;
+        case Fault::disk_error:
+            invariants_.distrust_disk(i);
+            node.fs().fail_after(world_.rng.below(30), EIO);
+            if (world_.rng.chance(0.5)) node.fs().fail_read_after(world_.rng.below(30), EIO);
+            break;
+        case Fault::bit_flip:
+            if (const auto flipped = node.flip_bit()) {
+                clients_.spoiled = {i, *flipped};
+                invariants_.distrust_disk(i);
+                invariants_.expect_blame(i);
+            }
+            break;
+        case Fault::clock_skew:
+            // Holds from the next start on, as a clock that was set.
+            node.clock = {static_cast<std::int64_t>(world_.rng.below(10'000)) - 5'000, 0, {}};
+            node.crash();
+            stage_.start_later(i);
+            break;
+        case Fault::tight_store:
+            // Room for a little more than it has, until the faults stop.
+            node.store_max_bytes = node.store().totals().used_bytes() + world_.rng.below(600U << 10U) + 1;
+            node.crash();
+            stage_.start_later(i);
+            break;
+        case Fault::gc:
+            gc_clients_.look(i);
+            if (world_.rng.chance(0.5)) break;
+            world_.after(Duration{static_cast<std::int64_t>(world_.rng.below(40'000'000))},
+                         [this, i, life = node.life()] {
+                             if (nodes_[i]->life() != life || !nodes_[i]->running() || stage_.healed) return;
+                             nodes_[i]->crash();
+                             stage_.start_later(i);
+                         });
+            break;
+        case Fault::leave:
+            leaver_ = i;
+            if (node.core().hand_off()) leave_when_handed_off(i, node.life(), world_.now() + 20s);
+            break;
+        case Fault::pause:
+            world_.stands_until[i] = world_.now() + span;
+            break;
+        case Fault::flap: flap(i); break;
+        case Fault::clock_jump: jump(i); break;
+        case Fault::clock_drift:
+            // At the end of a run up to the 10 s that rows may be ahead, or beyond.
+            node.clock = {node.clock.off_ms(world_.now()), world_.rng.unit() - 0.5, world_.now()};
+            break;
+        case Fault::old_version: network_.set_old(i, true); break;
+        case Fault::withholds_last: lie(i, Lie::withholds_last); break;
+        case Fault::forged_members: forge_turn(i, node.life(), ghost_claim()); break;
+        case Fault::blackout:
+            clients_.on_next_promise([this] {
+                if (stage_.healed || (nodes_.size() == 3 && copying())) return;
+                world_.count("blackout.struck");
+                world_.note("power goes everywhere");
+                for (std::size_t n = 0; n < nodes_.size(); ++n) {
+                    if (nodes_[n]->gone()) continue;
+                    nodes_[n]->power_cut();
+                    stage_.start_later(n);
+                }
+            });
+            break;
+    }
+}
+
+void Striker::begin_outage() {
+    const Plan& plan = stage_.plan;
+    world_.count(std::string(kOutageNames[static_cast<std::size_t>(*plan.outage)]));
+    const Duration span = plan.outage_until - plan.outage_from;
+    if (span >= kStoppingOwnerGrace) world_.count("outage.of_ten_minutes");
+    plan.outage == Outage::split ? split(span) : switch_off(span, plan.outage == Outage::death);
+}
+
+void Striker::split(Duration span) {
+    std::set<std::size_t> part;
+    std::string names;
+    for (const std::size_t few = 1 + world_.rng.below(nodes_.size() / 2); part.size() < few;) {
+        const std::size_t i = world_.rng.below(nodes_.size());
+        if (part.insert(i).second) names += " " + std::to_string(i);
+    }
+    world_.note("split off:" + names);
+    network_.split_off(std::move(part));
+    invariants_.expect_trouble(span);
+    world_.after(kDeadOwnerGrace, [this] {
+        clients_.expect_old_answers();
+        gc_clients_.expect_old_answers();
+    });
+    world_.after(span, [this] {
+        world_.note("the split ends");
+        network_.split_off({});
+    });
+}
+
+void Striker::switch_off(Duration span, bool dies) {
+    const std::size_t i = world_.rng.below(nodes_.size());
+    SimNode& node = *nodes_[i];
+    world_.note("node " + std::to_string(i) + " is switched off");
+    stage_.switched_off = i;
+    if (node.running() && world_.rng.chance(0.3)) {
+        node.stop([] {});
+    } else if (!node.gone()) {
+        node.power_cut();
+    }
+    world_.after(span, [this, i, dies] {
+        if (dies) {
+            nodes_[i]->wipe();
+            wiped_ = i;
+        }
+        stage_.switched_off.reset();
+        stage_.start(i);
+    });
+}
+
+void Striker::flap(std::size_t i) {
+    Duration at{};
+    for (std::uint64_t times = 5 + world_.rng.below(15); times > 0; --times) {
+        for (const bool cut : {true, false}) {
+            world_.after(at, [this, i, cut] {
+                if (stage_.healed) return;
+                for (std::size_t other = 0; other < nodes_.size(); ++other) {
+                    if (other == i) continue;
+                    network_.block(i, other, cut);
+                    network_.block(other, i, cut);
+                    if (cut) network_.break_links(i, other);
+                }
+            });
+            at += Duration{20'000'000 + static_cast<std::int64_t>(world_.rng.below(200'000'000))};
+        }
+    }
+    flaps_until_ = std::max(flaps_until_, world_.now() + at);
+}
+
+void Striker::jump(std::size_t i) {
+    const bool far = world_.rng.chance(0.3) && (!strayed_ || *strayed_ == i);
+    const std::int64_t most = far ? 60'000 : 5'000;
+    if (far) strayed_ = i;
+    const auto skew = static_cast<std::int64_t>(world_.rng.below(static_cast<std::uint64_t>(2 * most))) - most;
+    nodes_[i]->clock = {skew, 0, {}};
+    world_.count(far ? "clock.far_off" : "clock.off");
+}
+
+wire::Claim Striker::ghost_claim() {
+    wire::Claim claim;
+    for (auto& byte : claim.subject.id.bytes) byte = static_cast<std::byte>(world_.rng.next());
+    claim.subject.boot_epoch = 1;
+    claim.subject.name = "ghost";
+    claim.subject.gossip = {"10.99.0.1", 7946};
+    claim.subject.transfer = {"10.99.0.1", 7947};
+    claim.subject.http = {"10.99.0.1", 5000};
+    claim.from = claim.subject.id;
+    return claim;
+}
+
+void Striker::forge_turn(std::size_t i, std::uint64_t life, const wire::Claim& ghost) {
+    SimNode& node = *nodes_[i];
+    if (stage_.healed || node.life() != life) return;
+    if (node.running()) {
+        const std::size_t to = world_.rng.below(nodes_.size());
+        const std::size_t victim = world_.rng.below(nodes_.size());
+        const Member* member = node.core().gossip().find(nodes_[victim]->id());
+        wire::GossipMessage message{wire::Updates{}, {ghost}};
+        if (member != nullptr && world_.rng.chance(0.3)) {
+            message.updates[0] = {*member, node.id()};
+            message.updates[0].subject.state = world_.rng.chance(0.5) ? MemberState::dead : MemberState::suspect;
+        }
+        if (to != i) {
+            world_.count("forged.claim");
+            network_.forge(i, to, wire::Purpose::gossip, wire::encode(message));
+        }
+    }
+    world_.after(700ms, [this, i, life, ghost] { forge_turn(i, life, ghost); });
+}
+
+void Striker::leave_when_handed_off(std::size_t i, std::uint64_t life, Instant late) {
+    SimNode& node = *nodes_[i];
+    if (node.life() != life || node.gone() || stage_.healed) return;
+    if (!node.running()) {
+        world_.after(200ms, [this, i, life, late] { leave_when_handed_off(i, life, late); });
+        return;
+    }
+    if (node.core().handoff().done()) {
+        world_.count("leave.done");
+        world_.note("node " + std::to_string(i) + " has handed off and leaves");
+        // Where the others were away but one, that one has the only copies: nobody can promise what a liar keeps.
+        const auto with_liars_alone = [&](const Digest& digest) {
+            const auto is_home = [&](const auto& other, bool is_honest) {
+                if (!other->running() || other.get() == &node || stage_.honest(other->index()) != is_honest) return false;
+                const auto info = other->store().find(digest);
+                return info && info->home;
+            };
+            return std::ranges::none_of(nodes_, [&](const auto& other) { return is_home(other, true); }) &&
+                   std::ranges::any_of(nodes_, [&](const auto& other) { return is_home(other, false); });
+        };
+        clients_.forget_promises(with_liars_alone);
+        gc_clients_.forget_promises(with_liars_alone);
+        wiped_ = i;
+        node.leave([this, i] {
+            nodes_[i]->wipe();
+            stage_.start_later(i);
+        });
+        return;
+    }
+    if (world_.now() >= late) {
+        world_.count("leave.given_up");
+        node.crash();
+        stage_.start_later(i);
+        return;
+    }
+    world_.after(200ms, [this, i, life, late] { leave_when_handed_off(i, life, late); });
+}
+
+bool Striker::settled() const {
+    return stage_.all_running() && invariants_.disagreement().empty() && !copying();
+}
+
+bool Striker::replacing() {
+    if (!leaver_) return false;
+    const bool there = nodes_[*leaver_]->running() && !nodes_[*leaver_]->core().handoff().begun();
+    if (there && settled()) leaver_.reset();
+    return leaver_.has_value();
+}
+
+bool Striker::copying() const {
+    if (!wiped_) return false;
+    const SimNode& node = *nodes_[*wiped_];
+    if (!node.running()) return true;
+    const auto stats = node.core().repo().stats();
+    return stats.shards_owned == 0 || stats.shards_copying > 0;
+}
+
+bool Striker::takes_away(Fault fault) {
+    return fault == Fault::crash || fault == Fault::power_cut || fault == Fault::restart || fault == Fault::move ||
+           fault == Fault::clock_skew || fault == Fault::partition || fault == Fault::one_way_cut ||
+           fault == Fault::pause || fault == Fault::flap || fault == Fault::blackout || fault == Fault::gc;
+}
+
+void Striker::lie(std::size_t i, Lie how) {
+    invariants_.expect_blame(i);
+    network_.set_lie(i, how);
+}
+
+void Striker::cut(bool one_way, Duration span) {
+    std::vector<std::size_t> all;
+    for (std::size_t i = 0; i < nodes_.size(); ++i) all.push_back(i);
+    world_.rng.shuffle(all);
+    const std::size_t few = 1 + world_.rng.below(nodes_.size() / 2);
+    std::vector<std::pair<std::size_t, std::size_t>> ways;
+    for (std::size_t a = 0; a < few; ++a) {
+        for (std::size_t b = few; b < all.size(); ++b) {
+            ways.emplace_back(all[a], all[b]);
+            if (!one_way) ways.emplace_back(all[b], all[a]);
+        }
+    }
+    for (const auto& [from, to] : ways) network_.block(from, to, true);
+    world_.after(span * 2, [this, ways] {
+        for (const auto& [from, to] : ways) network_.block(from, to, false);
+    });
+}
+
+}  // namespace fastreg::sim
