@@ -27,6 +27,7 @@ add_project_arguments(
 )
 add_project_arguments('-D_GNU_SOURCE', '-DFR_VERSION="' + meson.project_version() + '"',
                       language: ['c', 'cpp'])
+add_project_arguments('-DFR_SHARDS=' + get_option('shards'), language: 'cpp')
 
 if get_option('fuzz')
   assert(cpp.get_id() == 'clang', 'fuzz: libFuzzer comes with clang; set CC=clang CXX=clang++')
@@ -110,7 +111,10 @@ subdir('src/transport')
 subdir('src/node')
 subdir('src/cli')
 
-executable('fastreg', 'src/cli/main.cc', dependencies: cli_dep, install: true)
+# With another number of shards it would agree with no other fastreg on who owns what.
+if get_option('shards') == '4096'
+  executable('fastreg', 'src/cli/main.cc', dependencies: cli_dep, install: true)
+endif
 
 if get_option('tests')
   subdir('tests')

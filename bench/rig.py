@@ -192,7 +192,7 @@ def line_of(f):
 
 
 # -- processes, namespaces and servers ------------------------------------------------------------
-def _die_with_parent():
+def die_with_parent():
     ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGTERM)
 
 
@@ -272,7 +272,7 @@ class Rig:
         words = [*(["ip", "netns", "exec", ns] if ns else []), *command]
         with open(log or os.devnull, "a") as out:
             process = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=out, stderr=out,
-                                       preexec_fn=_die_with_parent)
+                                       preexec_fn=die_with_parent)
         self.processes.append(process)
         return process
 

@@ -27,7 +27,7 @@ Duration grace_of(MemberState state) {
 ShardId shard_of(const Digest& digest) {
     const auto high = std::to_integer<unsigned>(digest.value[0]);
     const auto low = std::to_integer<unsigned>(digest.value[1]);
-    return static_cast<ShardId>(high << 4U | low >> 4U);
+    return static_cast<ShardId>((high << 4U | low >> 4U) % kShardCount);
 }
 
 ShardId shard_of_repository(std::string_view registry, std::string_view repository) {
@@ -35,7 +35,7 @@ ShardId shard_of_repository(std::string_view registry, std::string_view reposito
     name.reserve(registry.size() + 1 + repository.size());
     name.append(registry).push_back('\0');
     name.append(repository);
-    return static_cast<ShardId>(xxh3_64(as_bytes(name)) >> 52U);
+    return static_cast<ShardId>((xxh3_64(as_bytes(name)) >> 52U) % kShardCount);
 }
 
 std::uint64_t owner_weight(ShardId shard, const NodeId& node) {

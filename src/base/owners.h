@@ -12,7 +12,7 @@
 
 namespace fastreg {
 
-inline constexpr std::uint32_t kShardCount = 4096;
+inline constexpr std::uint32_t kShardCount = FR_SHARDS;  // 4,096; 64 in the simulator of bench/soak alone
 inline constexpr std::size_t kOwnersPerShard = 3;
 inline constexpr Duration kDeadOwnerGrace = 120s;
 inline constexpr Duration kStoppingOwnerGrace = 600s;
