@@ -4,8 +4,9 @@
 #include <algorithm>
 #include <cmath>
 #include <fstream>
-#include <set>
+#include <map>
 #include <ostream>
+#include <set>
 
 #include "base/bytes.h"
 #include "base/digest.h"
@@ -114,6 +115,21 @@ Exit print_garbage(const Invocation& invocation, const Json& look, const Console
     }
     table.print(console);
     return Exit::done;
+}
+
+std::string pins_of(const Json& blob) {
+    std::string names;
+    for (const Json& name : at(blob, {"pinned_as"})) names += (names.empty() ? "" : ", ") + text_at(name, {});
+    return names;
+}
+
+void print_shared(const Json& result, const Console& console) {
+    std::map<std::string, std::uint64_t> shared;
+    for (const Json& blob : at(result, {"blobs"})) ++shared[pins_of(blob)];
+    shared.erase("");
+    for (const auto& [names, count] : shared) {
+        console.out << "of these still pinned as " << names << ": " << counted(count, "blob") << '\n';
+    }
 }
 
 void print_not_pinned(const Json& result, const Console& console) {
@@ -296,9 +312,12 @@ Exit pin_blob(const Invocation& invocation, bool pinned, const AdminClient& node
     const Answer answer = ask(node, "POST", pinned ? "/v1/pin" : "/v1/unpin",
                               blob ? Json{{"digest", what}} : Json{{"ref", what}});
     if (!answer.ok()) return refuse(answer, console);
-    const bool whole = number_at(answer.json, {"failed"}) == 0;
+    const bool stays = blob && !pinned && flag_at(answer.json, {"pinned"});
+    const bool whole = number_at(answer.json, {"failed"}) == 0 && !stays;
     if (invocation.json) {
         console.out << pretty(answer.json) << '\n';
+    } else if (stays) {
+        console.out << "still pinned as " << pins_of(answer.json) << "; unpin that\n";
     } else if (blob) {
         console.out << (pinned ? "pinned; it stays on this node\n"
                                : "no longer pinned; it may go when room is needed, unless it is a home\n");
@@ -307,6 +326,7 @@ Exit pin_blob(const Invocation& invocation, bool pinned, const AdminClient& node
                     << counted(number_at(answer.json, {"done", "blobs"}), "blob") << ", "
                     << human_bytes(number_at(answer.json, {"done", "bytes"})) << '\n';
         if (!whole) print_not_pinned(answer.json, console);
+        if (whole && !pinned) print_shared(answer.json, console);
     }
     return whole ? Exit::done : Exit::partly;
 }

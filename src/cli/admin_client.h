@@ -47,10 +47,10 @@
 //                                   "items":[{"digest","size","what":"collected"|"waits"|"wanted"|"pinned",
 //                                             "unlinked_s":number|null,"due_s":number|null}]}
 //                              the first 1,000 that no repository links
-//   POST /v1/pin {"digest":D}  200 {"digest","pinned"}; 404 not here. /v1/unpin likewise
+//   POST /v1/pin {"digest":D}  200 {"digest","pinned","pinned_as":[NAME]}; 404 not here. /v1/unpin likewise
 //   POST /v1/pin {"ref":R}     200 {"ref","pinned","done":{"blobs","bytes"},"failed",
-//                                   "blobs":[{"digest","size","kind":"manifest"|"blob","done","why"}]};
-//                              404 no such tag or manifest. /v1/unpin likewise
+//                                   "blobs":[{"digest","size","kind":"manifest"|"blob","done","why","pinned_as"}]};
+//                              404 no such tag or manifest. /v1/unpin likewise, without "kind"
 //   POST /v1/bench {"peer":NODE_ID,"transport":"tcp"|"rdma","chunk_bytes":N,"depth":N,"seconds":S}
 //                              200 {"peer","transport","chunk_bytes","depth","chunks","bytes","seconds",
 //                                   "bytes_per_second","p50_us","p99_us",

@@ -301,7 +301,8 @@ constexpr std::string_view kPin =
     R"(Keep an image or a blob on this node: it makes no room for others, however long
 nobody asks for it, and is not collected when no repository links it any more. Of a
 tag or a manifest everything that it refers to is pinned, of an index each of its
-manifests, too; of a DIGEST by itself that one blob.
+manifests, too; of a DIGEST by itself that one blob. A pin does not follow a tag:
+pin it again, and the image before is let go.
 
 Usage:
   fastreg pin REPOSITORY:TAG [FLAGS]
@@ -311,7 +312,7 @@ Usage:
 Examples:
   fastreg pin team/app:v1
   fastreg pin $DIGEST
-  fastreg blobs --json | jq '.[] | select(.pinned)'
+  fastreg blobs --json | jq '[.[].pinned_as[]] | unique'
 
 Exit code 4: there is no such tag or manifest, or this node does not have the
 blob. Exit code 5: some of it is not on this node and was not pinned; it is
@@ -350,7 +351,9 @@ Flags:
 
 constexpr std::string_view kUnpin =
     R"(Take a pin back: the image or blob may make room for others again, unless it
-counts as a replica, and goes when no repository links it.
+counts as a replica, and goes when no repository links it. Say it as it was pinned:
+what the tag stood for then is let go, though it has moved or gone since. A layer
+that another pin has, too, stays pinned.
 
 Usage:
   fastreg unpin REPOSITORY:TAG [FLAGS]
@@ -361,8 +364,8 @@ Examples:
   fastreg unpin team/app:v1
   fastreg unpin $DIGEST
 
-Exit code 4: there is no such tag or manifest, or this node does not have the
-blob.
+Exit code 4: there is no such pin, tag or manifest, or this node does not have the
+blob. Exit code 5: it is pinned under another name, which is said.
 
 Flags:
 )";

@@ -48,8 +48,8 @@ node_http_dep = declare_dependency(
 node_lib = static_library(
   'fr_node',
   'mesh.cc', 'node.cc', 'node_settings.cc', 'node_stop.cc',
-  'admin/admin.cc', 'admin/blobs.cc', 'admin/gc.cc', 'admin/pin_walk.cc', 'admin/pull.cc', 'admin/rdma_meters.cc',
-  'admin/status.cc', 'admin/why.cc',
+  'admin/admin.cc', 'admin/blobs.cc', 'admin/gc.cc', 'admin/image_walk.cc', 'admin/pin.cc', 'admin/pins.cc',
+  'admin/pull.cc', 'admin/rdma_meters.cc', 'admin/status.cc', 'admin/why.cc',
   'bench/admin.cc', 'bench/bench.cc', 'bench/blob.cc', 'bench/server.cc',
   'doctor/clients.cc', 'doctor/doctor.cc', 'doctor/rdma.cc',
   'front/door_files.cc', 'front/doorkeeper.cc', 'front/http_front.cc', 'front/member_proof.cc', 'front/seen_clients.cc',

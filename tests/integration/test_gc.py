@@ -271,8 +271,32 @@ def test_an_index_is_pinned_with_all_that_it_names():
         for layer in layers:
             check(os.path.exists(file_of(node, digest_of(layer))), "a pinned layer was collected")
         equal(node.cli("unpin", f"team/app@{whole}", code=None).returncode, 4, "there is no such manifest any more")
+        node.cli("unpin", "team/app:all")  # nor such a tag, but such a pin
+        until(lambda: gc_everywhere(mesh) and not any(on_disk(mesh, digest_of(one)) for one in layers), "gone", 30)
         equal(node.cli("pin", "team/none:v1", code=None).returncode, 4, "no such tag")
         equal(node.cli("pin", "Team/App", code=None).returncode, 2, "no repository's name")
+
+
+def test_images_that_share_a_layer_are_unpinned_each_for_itself():
+    with Mesh(1, *FLAGS) as mesh:
+        node, (base, one, two, three) = mesh[1], [os.urandom(40_000) for _ in range(4)]
+
+        def pinned():
+            flags = {blob["digest"]: blob["pinned"] for blob in node.json("blobs")}
+            return [flags[digest_of(layer)] for layer in (base, one, two, three)]
+
+        for tag, layer in (("v1", one), ("v2", two)):
+            node.push_manifest("team/app", tag, [base, layer])
+            node.cli("pin", f"team/app:{tag}")
+        node.push_manifest("team/app", "v1", [three])  # the tag moves, the pin does not
+        node.stop()
+        mesh.restart(node)
+        equal(node.json("blob", digest_of(base))["pinned_as"], ["team/app:v1", "team/app:v2"], "who keeps the base")
+        check("team/app:v1, team/app:v2" in node.cli("unpin", digest_of(base), code=5).stdout, "and it is said")
+        check("still pinned as team/app:v2: 2 blobs" in node.cli("unpin", "team/app:v1").stdout, "base and config")
+        equal(pinned(), [True, False, True, False], "v2 is whole")
+        node.cli("unpin", "team/app:v2")
+        equal(pinned(), [False] * 4, "nothing is left")
 
 
 def test_an_image_that_is_here_in_part_is_pinned_in_part():

@@ -23,6 +23,7 @@ test('http_server', executable(
 test('node', executable(
   'node_test',
   'mesh_test.cc', 'node_test.cc',
+  'admin/pins_test.cc',
   'core/meters_test.cc', 'core/peer_records_test.cc', 'core/rows_test.cc',
   'downloads/downloads_test.cc', 'downloads/first_hand_lease_test.cc', 'downloads/first_hand_test.cc', 'downloads/outside_waits_test.cc',
   'downloads/passing_test.cc', 'downloads/slow_members_test.cc',

@@ -35,7 +35,7 @@ bool is_definite(transport::SendFailure failure) {
 /// Asking again would not help.
 bool is_refusal(transport::SendFailure failure) {
     using F = transport::SendFailure;
-    return failure == F::refused || failure == F::foreign || failure == F::itself;
+    return failure == F::refused || failure == F::foreign || failure == F::itself || failure == F::copy;
 }
 
 /// `copy`: what answers there has this node's identity.

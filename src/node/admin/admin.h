@@ -12,6 +12,7 @@
 
 #include "base/metrics.h"
 #include "http/request.h"
+#include "node/admin/pins.h"
 #include "node/core/core.h"
 #include "node/front/seen_clients.h"
 #include "node/mesh.h"
@@ -20,7 +21,6 @@
 
 namespace fastreg::node {
 
-struct PinRef;
 struct Subject;
 
 struct AdminAnswer {
@@ -85,7 +85,8 @@ class Admin {
     void join(const std::string& body, OnAdminAnswer answer);
     void leave(const std::string& body, const OnAdminAnswer& answer);
     void drain(const OnAdminAnswer& answer);
-    void pin(const std::string& body, bool pinned, const OnAdminAnswer& answer);
+    void pin(const std::string& body, bool pinned, const OnAdminAnswer& answer);  // admin/pin.cc
+    void pin_blob(const Digest& digest, bool pinned, const OnAdminAnswer& answer);
     void pin_ref(const std::string& text, bool pinned, const OnAdminAnswer& answer);
     /// `other`: where to look when there is no such image in the first place.
     void pin_rows(PinRef ref, std::optional<PinRef> other, const std::string& text, bool pinned,
@@ -108,6 +109,7 @@ class Admin {
     ServedBytes served_;
     AdminFacts facts_;
     Instant started_;
+    Pins pins_{core_.store()};
     std::unique_ptr<Verify> verify_;
     std::list<JoinWait> joins_;
     std::shared_ptr<Admin*> self_;

@@ -90,7 +90,8 @@ void Admin::blobs(const http::Request& request, const OnAdminAnswer& answer) {
                         {"complete", row.complete},
                         {"bytes", row.bytes},
                         {"home", row.home},
-                        {"pinned", row.pinned}});
+                        {"pinned", row.pinned},
+                        {"pinned_as", pins_.names_of(digest)}});
     }
     answer(json_answer({{"blobs", std::move(list)}, {"next", std::move(next)}}));
 }
@@ -149,36 +150,9 @@ void Admin::blob(const Digest& digest, OnAdminAnswer answer) {
                    {"map", partly ? Json(to_hex(part.to_bytes())) : Json()},
                    {"home", info && info->home},
                    {"pinned", info && info->pinned},
+                   {"pinned_as", pins_.names_of(digest)},
                    {"holders", std::move(who)},
                    {"sources", sources_of(core_, digest, info, live)}}));
-    });
-}
-
-void Admin::pin(const std::string& body, bool pinned, const OnAdminAnswer& answer) {
-    const Json json = Json::parse(body, nullptr, false);
-    if (json.is_object() && json.contains("ref") && json["ref"].is_string()) {
-        return pin_ref(json["ref"].get<std::string>(), pinned, answer);
-    }
-    if (!json.is_object() || !json.contains("digest") || !json["digest"].is_string()) {
-        return answer(error_answer(400, "invalid_argument",
-                                   "send {\"digest\": \"sha256:...\"} or {\"ref\": \"REPOSITORY:TAG\"}"));
-    }
-    const auto digest = Digest::parse(json["digest"].get<std::string>());
-    if (!digest) return answer(error_answer(400, "invalid_argument", digest.error().what));
-    const auto info = core_.store().find(*digest);
-    // A pin is taken away from a copy that is lost, too: it would keep its row for ever.
-    if (!info && (pinned || !core_.store().kept(*digest))) {
-        return answer(error_answer(404, "not_found", "this node does not have " + digest->str()));
-    }
-    const auto size = info ? info->size : 0;
-    core_.store().set_pinned(*digest, size, pinned, [this, digest = *digest, size, pinned, answer](const Status& kept) {
-        if (kept && pinned && !core_.store().find(digest)) {  // it went while this waited for its turn
-            core_.store().set_pinned(digest, size, false, [](const Status&) {});
-            return answer(error_answer(404, "not_found", "this node does not have " + digest.str() + " any more"));
-        }
-        if (!kept) return answer(error_answer(500, name_of(kept.error().code), describe(kept.error())));
-        log::info(pinned ? "blob.pinned" : "blob.unpinned", {{"digest", digest.brief()}});
-        answer(json_answer({{"digest", digest.str()}, {"pinned", pinned}}));
     });
 }
 

@@ -1,10 +1,7 @@
-// Garbage by hand: a look that begins now, what the last one found, and the pins that hold a blob back.
+// Garbage by hand: a look that begins now, and what the last one found.
 #include <utility>
 
-#include "base/log.h"
 #include "node/admin/parts.h"
-#include "node/admin/pin_walk.h"
-#include "node/why/collect.h"
 
 namespace fastreg::node {
 namespace {
@@ -79,55 +76,6 @@ void Admin::gc(const std::string& body, const OnAdminAnswer& answer) {
     }
     core_.drain();
     answer(json_answer(gc_state(), 202));
-}
-
-/// A plain name is the mesh's own when somebody pushed it here, else one of the default registry, as for clients.
-void Admin::pin_ref(const std::string& text, bool pinned, const OnAdminAnswer& answer) {
-    auto ref = parse_pin_ref(text);
-    const auto subject = parse_subject(text);
-    std::optional<PinRef> there;
-    if (subject && !subject->repository.empty()) {
-        if (const auto rows = rows_of(*subject, subject->registry)) there = PinRef{rows->repository, rows->reference};
-        if (subject->registry.empty()) {
-            ref = PinRef{subject->repository, subject->reference};
-        } else if (there) {
-            ref = *std::exchange(there, std::nullopt);
-        } else if (const auto own = registry::own_repository({subject->registry, subject->repository, {}})) {
-            ref = PinRef{*own, subject->reference};
-        }
-    }
-    if (!ref) return answer(error_answer(400, "invalid_argument", ref.error().what));
-    pin_rows(std::move(*ref), std::move(there), text, pinned, answer);
-}
-
-void Admin::pin_rows(PinRef ref, std::optional<PinRef> other, const std::string& text, bool pinned,
-                     const OnAdminAnswer& answer) {
-    PinWalk::start(core_, std::move(ref), pinned, [=, this](Result<std::vector<PinnedBlob>> blobs) {
-        if (!blobs && blobs.error().code == Errc::not_found && other) {
-            return pin_rows(*other, std::nullopt, text, pinned, answer);
-        }
-        if (!blobs) {
-            const bool unknown = blobs.error().code == Errc::not_found;
-            return answer(error_answer(unknown ? 404 : 503, name_of(blobs.error().code), describe(blobs.error())));
-        }
-        Json list = Json::array();
-        GcReport::Sum done;
-        for (const auto& blob : *blobs) {
-            if (blob.why.empty()) done.add(blob.size);
-            list.push_back({{"digest", blob.digest.str()},
-                            {"size", blob.size},
-                            {"kind", blob.manifest ? "manifest" : "blob"},
-                            {"done", blob.why.empty()},
-                            {"why", blob.why}});
-        }
-        log::info(pinned ? "image.pinned" : "image.unpinned",
-                  {{"ref", text}, {"blobs", done.blobs}, {"failed", blobs->size() - done.blobs}});
-        answer(json_answer({{"ref", text},
-                            {"pinned", pinned},
-                            {"done", sum_of(done)},
-                            {"failed", blobs->size() - done.blobs},
-                            {"blobs", std::move(list)}}));
-    });
 }
 
 }  // namespace fastreg::node

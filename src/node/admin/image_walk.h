@@ -1,5 +1,5 @@
-// Pins, or unpins, an image on this node: what a tag or a manifest of a repository names, and all that the manifest,
-// or each manifest of an index, refers to. Says of each blob what became of it. Loop thread only.
+// The blobs of an image, for a pin: what a tag or a manifest of a repository names, and all that the manifest, or each
+// manifest of an index, refers to. Loop thread only.
 #pragma once
 
 #include <deque>
@@ -17,27 +17,30 @@ namespace fastreg::node {
 struct PinRef {
     std::string repository;
     registry::Reference reference;
+
+    /// REPOSITORY:TAG or REPOSITORY@DIGEST, as an operator may write it.
+    [[nodiscard]] std::string name() const;
 };
 /// REPOSITORY[:TAG] or REPOSITORY@DIGEST; the tag is "latest" when there is none. Errc::invalid_argument says what
 /// was wrong.
 [[nodiscard]] Result<PinRef> parse_pin_ref(std::string_view text);
 
-struct PinnedBlob {
+struct ImageBlob {
     Digest digest;
     std::uint64_t size = 0;
     bool manifest = false;
-    std::string why;  // it was not done; empty: it was
+    std::string why;  // what is wrong with it; empty: nothing
 };
 
-class PinWalk : public std::enable_shared_from_this<PinWalk> {
+class ImageWalk : public std::enable_shared_from_this<ImageWalk> {
   public:
     /// In the order they were come by, the manifest first. Errc::not_found: no such tag or manifest.
-    using Done = std::function<void(Result<std::vector<PinnedBlob>>)>;
+    using Done = std::function<void(Result<std::vector<ImageBlob>>)>;
 
     static constexpr std::size_t kBlobsMax = 20'000;
 
-    /// `done` is called once, when every blob was tried.
-    static void start(Core& core, PinRef ref, bool pin, Done done);
+    /// `done` is called once, when every manifest was tried.
+    static void start(Core& core, PinRef ref, Done done);
 
   private:
     struct Todo {
@@ -48,8 +51,7 @@ class PinWalk : public std::enable_shared_from_this<PinWalk> {
         int depth = 0;  // of indexes above it
     };
 
-    PinWalk(Core& core, PinRef ref, bool pin, Done done)
-        : core_(core), ref_(std::move(ref)), pin_(pin), done_(std::move(done)) {}
+    ImageWalk(Core& core, PinRef ref, Done done) : core_(core), ref_(std::move(ref)), done_(std::move(done)) {}
 
     void resolve();
     void find_manifest(const Digest& digest);
@@ -58,15 +60,14 @@ class PinWalk : public std::enable_shared_from_this<PinWalk> {
     void take_next();
     void read(const Todo& todo);
     void read_bytes(const Todo& todo);
-    void mark(const Todo& todo, std::string why);
+    void note(const Todo& todo, std::string why);
 
     Core& core_;
     PinRef ref_;
-    bool pin_;
     Done done_;
     std::deque<Todo> todo_;
     std::set<Digest> seen_;
-    std::vector<PinnedBlob> blobs_;
+    std::vector<ImageBlob> blobs_;
     bool stepping_ = false, again_ = false;
 };
 

@@ -1,4 +1,4 @@
-#include "node/admin/pin_walk.h"
+#include "node/admin/image_walk.h"
 
 #include <utility>
 
@@ -35,11 +35,17 @@ Result<PinRef> parse_pin_ref(std::string_view text) {
     return PinRef{std::string(repository), *parsed};
 }
 
-void PinWalk::start(Core& core, PinRef ref, bool pin, Done done) {
-    std::shared_ptr<PinWalk>(new PinWalk(core, std::move(ref), pin, std::move(done)))->resolve();
+std::string PinRef::name() const {
+    const std::string written = repository.substr(repository.starts_with(registry::kOwnMark) ? 1 : 0);
+    const Digest* digest = registry::digest_of(reference);
+    return digest != nullptr ? written + "@" + digest->str() : written + ":" + std::get<std::string>(reference);
 }
 
-void PinWalk::resolve() {
+void ImageWalk::start(Core& core, PinRef ref, Done done) {
+    std::shared_ptr<ImageWalk>(new ImageWalk(core, std::move(ref), std::move(done)))->resolve();
+}
+
+void ImageWalk::resolve() {
     if (const Digest* digest = registry::digest_of(ref_.reference)) return find_manifest(*digest);
     const std::string tag = std::get<std::string>(ref_.reference);
     core_.read_rows(ref_.repository, repo::Query::one(repo::tag_key(tag)),
@@ -55,7 +61,7 @@ void PinWalk::resolve() {
                     });
 }
 
-void PinWalk::find_manifest(const Digest& digest) {
+void ImageWalk::find_manifest(const Digest& digest) {
     core_.read_rows(ref_.repository, repo::Query::one(repo::manifest_key(digest)),
                     [self = shared_from_this(), digest](const Result<std::vector<repo::Row>>& rows, bool) {
                         if (!rows) return self->done_(tl::unexpected<Error>(rows.error()));
@@ -70,12 +76,12 @@ void PinWalk::find_manifest(const Digest& digest) {
                     });
 }
 
-void PinWalk::add(Todo todo) {
+void ImageWalk::add(Todo todo) {
     if (seen_.size() < kBlobsMax && seen_.insert(todo.digest).second) todo_.push_back(std::move(todo));
 }
 
 /// Often the answer comes at once, from inside the question: thousands of blobs must not be as many calls deep.
-void PinWalk::step() {
+void ImageWalk::step() {
     again_ = true;
     if (stepping_) return;
     const auto self = shared_from_this();
@@ -84,57 +90,42 @@ void PinWalk::step() {
     stepping_ = false;
 }
 
-void PinWalk::take_next() {
+void ImageWalk::take_next() {
     if (todo_.empty()) return done_(std::move(blobs_));
     const Todo todo = todo_.front();
     todo_.pop_front();
     if (todo.manifest) return read(todo);
-    mark(todo, {});
+    note(todo, {});
 }
 
 /// A manifest is small: one that is not here is fetched, to know what it names. Layers are not.
-void PinWalk::read(const Todo& todo) {
+void ImageWalk::read(const Todo& todo) {
     core_.downloads().acquire(todo.digest, todo.size, false, std::nullopt,
                               [self = shared_from_this(), todo](const Status& here) {
-                                  if (!here) return self->mark(todo, describe_outside(here.error()));
+                                  if (!here) return self->note(todo, describe_outside(here.error()));
                                   self->read_bytes(todo);
                               });
 }
 
-void PinWalk::read_bytes(const Todo& todo) {
+void ImageWalk::read_bytes(const Todo& todo) {
     core_.store().read_small(todo.digest, store::Store::kSmallMax,
                              [self = shared_from_this(), todo](const Result<Bytes>& bytes) {
-        if (!bytes) return self->mark(todo, describe_outside(bytes.error()));
+        if (!bytes) return self->note(todo, describe_outside(bytes.error()));
         const auto manifest = registry::parse_manifest(*bytes, todo.type);
-        if (!manifest) return self->mark(todo, "it cannot be read: " + manifest.error().message);
+        if (!manifest) return self->note(todo, "it cannot be read: " + manifest.error().message);
         for (const auto& child : manifest->manifests) {
             if (todo.depth < kDepthMax) {
                 self->add({child.digest, child.size, true, child.media_type, todo.depth + 1});
             }
         }
         for (const auto& blob : manifest->blobs) self->add({blob.digest, blob.size, false, {}, 0});
-        self->mark(todo, {});
+        self->note(todo, {});
     });
 }
 
-/// Pins it, or notes why not, and goes on.
-void PinWalk::mark(const Todo& todo, std::string why) {
-    const auto info = core_.store().find(todo.digest);
-    if (why.empty() && !info && pin_) why = "not on this node; pull it here first";
-    if (!why.empty() || (!info && !core_.store().kept(todo.digest))) {
-        blobs_.push_back({todo.digest, todo.size, todo.manifest, std::move(why)});
-        return step();
-    }
-    const std::uint64_t size = info ? info->size : todo.size;
-    core_.store().set_pinned(todo.digest, size, pin_, [self = shared_from_this(), todo](const Status& kept) {
-        std::string failed = kept ? "" : describe_outside(kept.error());
-        if (kept && self->pin_ && !self->core_.store().find(todo.digest)) {
-            failed = "it left this node meanwhile";
-            self->core_.store().set_pinned(todo.digest, todo.size, false, [](const Status&) {});
-        }
-        self->blobs_.push_back({todo.digest, todo.size, todo.manifest, std::move(failed)});
-        self->step();
-    });
+void ImageWalk::note(const Todo& todo, std::string why) {
+    blobs_.push_back({todo.digest, todo.size, todo.manifest, std::move(why)});
+    step();
 }
 
 }  // namespace fastreg::node
