@@ -18,7 +18,10 @@ constexpr std::array<Migration, 2> kMetaMigrations = {
     " flags INTEGER NOT NULL) WITHOUT ROWID;"
     "CREATE TABLE peers(node BLOB PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID;",
     // 2
-    "CREATE TABLE pins(name TEXT, digest BLOB, PRIMARY KEY(name, digest)) WITHOUT ROWID;",
+    "CREATE TABLE pins(name TEXT, digest BLOB, PRIMARY KEY(name, digest)) WITHOUT ROWID;"
+    // What was pinned until then is so under its digest.
+    "INSERT INTO pins SELECT iif(length(digest) = 33, 'sha256:', 'sha512:') || lower(hex(substr(digest, 2))), digest"
+    " FROM blobs WHERE flags & 4;",
 };
 
 /// False when a damaged row holds anything else.

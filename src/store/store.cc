@@ -200,6 +200,9 @@ void Store::erase_rows(std::vector<RowKey> keys, Done done) {
 void Store::set_home(const Digest& digest, std::uint64_t size, bool home, Done done) {
     impl_->set_flag(digest, size, kHome, home, std::move(done));
 }
+void Store::forget_push(const Digest& digest, Done done) {
+    impl_->set_flag(digest, 0, kPushed, false, std::move(done));
+}
 void Store::set_pinned(const Digest& digest, std::uint64_t size, bool pinned, Done done) {
     impl_->set_flag(digest, size, kPinned, pinned, std::move(done));
 }
@@ -272,6 +275,7 @@ void Store::Impl::set_flag(const Digest& digest,
                 auto* kept = status ? catalog.edit(digest) : nullptr;
                 if (kept != nullptr) {
                     kept->home = (record.flags & kHome) != 0;
+                    kept->pushed = (record.flags & kPushed) != 0;
                     kept->pinned = (record.flags & kPinned) != 0;
                 }
                 done(status);

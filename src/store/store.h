@@ -251,6 +251,8 @@ class Store {
     void persist_rows(std::vector<Row> rows, Done done);
     void erase_rows(std::vector<RowKey> keys, Done done);
     void set_home(const Digest& digest, std::uint64_t size, bool home, Done done);
+    /// A push is a cached copy from now on, unless it is a home.
+    void forget_push(const Digest& digest, Done done);
     void set_pinned(const Digest& digest, std::uint64_t size, bool pinned, Done done);
     /// Replaces what was saved under its name; one without blobs is erased.
     void save_pin(PinRecord pin, Done done);

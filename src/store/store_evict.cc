@@ -117,7 +117,8 @@ void Store::Impl::evict(const Digest& digest, std::function<void()> done) {
     const auto info = catalog.find(digest);
     if (!may_go(digest)) return done();
     const auto go = [this, digest, info = *info, done = std::move(done)](const Status& begun) {
-        if (!begun) return done();
+        // Without room for the tombstone nothing would ever make any. The row that stays wants nothing.
+        if (!begun && begun.error().code != Errc::no_space) return done();
         forget_blob(digest);
         ++removals_;
         removing_ = true;

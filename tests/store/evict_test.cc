@@ -347,3 +347,21 @@ TEST_CASE("a stop while lost rows are made up for does not make cache of the fil
     }
     CHECK(stopped > 10);
 }
+
+TEST_CASE("a copy that was a home once goes also when the disk has no room for its tombstone") {
+    // It was passed over, and so were all its like: a full disk stayed full.
+    Small rig;
+    rig.observe();
+    std::vector<TestBlob> blobs;
+    for (std::uint64_t n = 1; n <= 5; ++n) {
+        blobs.push_back(rig.cached(n));
+        for (const bool home : {true, false}) rig.set_home(blobs.back(), home);
+    }
+    rig.fs.set_capacity(0);
+    for (const Duration at : {10s, 20s}) rig.store->tick(Instant{} + at);
+    CHECK_FALSE(rig.gone.empty());
+    rig.fs.set_capacity(1ULL << 40U);
+    rig.kill();
+    rig.open(Small::options());
+    for (const Digest& digest : rig.gone) CHECK_FALSE(rig.store->find(digest));
+}

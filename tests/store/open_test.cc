@@ -209,9 +209,12 @@ TEST_CASE("databases of a newer version are refused, both versions named") {
     }
 }
 
-TEST_CASE("a meta.db of before pins had names is brought up to date, and keeps who the node is") {
+TEST_CASE("a meta.db of before pins had names is brought up to date, and its pins are named by their digests") {
     Rig rig;
     const NodeId node = rig.store->identity().node;
+    const auto blob = make_blob(10, 1);
+    rig.store->put_small(blob.digest, blob.data, false, Durability::durable, [](const Status& put) { CHECK(put); });
+    rig.store->set_pinned(blob.digest, 10, true, [](const Status& pinned) { CHECK(pinned); });
     rig.close();
     {
         Vfs vfs(rig.fs);
@@ -222,11 +225,11 @@ TEST_CASE("a meta.db of before pins had names is brought up to date, and keeps w
     }
     rig.open();
     CHECK(rig.store->identity().node == node);
-    const PinRecord pin{"team/app:v1", {make_blob(10, 1).digest}};
+    const PinRecord pin{"team/app:v1", {blob.digest}};
     rig.store->save_pin(pin, [](const Status& saved) { CHECK(saved); });
     rig.close();
     rig.open();
-    CHECK(rig.store->take_pins() == std::vector{pin});
+    CHECK(rig.store->take_pins() == std::vector<PinRecord>{{blob.digest.str(), {blob.digest}}, pin});
 }
 
 TEST_CASE("a cache.db of an older version is brought up to date, and its chunk maps are checked") {
@@ -309,6 +312,26 @@ TEST_CASE("a damaged meta.db is restored from its backup") {
     CHECK(rig.store->identity().node != node);
     CHECK(rig.store->identity().boot_epoch == 1);
     CHECK(rig.store->take_rows().empty());
+}
+
+TEST_CASE("a meta.db that is gone or empty is restored from its backup, too") {
+    // It was taken for that of a new node: homes became cached copies, and the next backup replaced the good one.
+    for (const bool emptied : {false, true}) {
+        CAPTURE(emptied);
+        Rig rig;
+        const auto node = rig.store->identity().node;
+        const auto a = row("r", "tag/a", 5, "one");
+        REQUIRE(persist(rig, {a}));
+        rig.close();
+        REQUIRE(rig.fs.rename("/data/meta.db", "/data/meta.db.bad"));
+        const Bytes put_aside = rig.fs.contents("/data/meta.db.bad");
+        if (emptied) REQUIRE(rig.fs.open("/data/meta.db", OpenMode::create_new));
+        rig.open(test_options(1234));
+        CHECK(rig.store->identity().node == node);
+        CHECK(rig.store->identity().boot_epoch > 100);
+        CHECK(rig.store->take_rows() == std::vector<Row>{a});
+        CHECK(rig.fs.contents("/data/meta.db.bad") == put_aside);
+    }
 }
 
 TEST_CASE("unknown files are hashed before they are served, and bad ones go") {
