@@ -27,23 +27,27 @@ void Joiner::begin(Instant now, Rng& rng) {
 }
 
 std::vector<Endpoint> Joiner::turn(Instant now, bool alone, Rng& rng) {
-    std::vector<Endpoint> places = seeds_;
-    if (alone) places.insert(places.end(), hints_.begin(), hints_.end());
-    std::erase_if(places, [&](const Endpoint& place) { return place.empty() || own_.contains(place); });
-    rng.shuffle(places);
-    std::size_t count = 1;
+    const auto some_of = [&](std::vector<Endpoint> all, std::size_t count) {
+        std::erase_if(all, [&](const Endpoint& place) { return place.empty() || own_.contains(place); });
+        rng.shuffle(all);
+        all.resize(std::min(all.size(), count));
+        return all;
+    };
+    std::vector<Endpoint> places = some_of(seeds_, alone ? options_.join_parallel : 1);
     if (alone) {
+        // Beside the seeds, not among them: where all addresses have changed, a seed is one of 65.
+        for (Endpoint& hint : some_of(hints_, options_.join_parallel)) {
+            if (std::ranges::find(places, hint) == places.end()) places.push_back(std::move(hint));
+        }
         // The first turn meets a mesh that is there; later ones must not hammer one that is not.
         at_ = now + pause_ + Duration{static_cast<std::int64_t>(static_cast<double>(pause_.count()) * rng.unit() / 4)};
         pause_ = std::min(2 * pause_, options_.join_retry_max);
-        count = options_.join_parallel;
     } else {
         pause_ = options_.join_retry;
         const Duration spread = options_.seed_redial_max - options_.seed_redial_min;
         at_ = now + options_.seed_redial_min +
               Duration{static_cast<std::int64_t>(static_cast<double>(spread.count()) * rng.unit())};
     }
-    if (places.size() > count) places.resize(count);
     // Who was there in an earlier run may be where no seed leads to: each is tried once after the join.
     for (std::size_t tried = 0; !alone && !hints_.empty() && tried < options_.join_parallel; ++tried) {
         if (!hints_.back().empty() && !own_.contains(hints_.back())) places.push_back(hints_.back());

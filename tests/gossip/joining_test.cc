@@ -81,6 +81,23 @@ TEST_CASE("peers of the run before are dialled like seeds while alone, and each 
     }));
 }
 
+TEST_CASE("a seed is dialled in each turn, however many peers of the run before are not where they were") {
+    // All pods were made anew. With 3 of 65 places a turn, two nodes in three were alone when their 120 s were over.
+    Joiner joiner{Options{}};
+    Rng rng(1);
+    const Endpoint seed{"seed", 1};
+    std::vector<Endpoint> peers;
+    for (std::uint16_t n = 1; n <= 64; ++n) peers.push_back({"peer", n});
+    joiner.set_seeds({seed});
+    joiner.set_hints(peers);
+    joiner.begin(Instant{0}, rng);
+    for (int turn = 0; turn < 8; ++turn) {
+        const auto places = set_of(joiner.turn(joiner.next_deadline(), true, rng));
+        CHECK(places.contains(seed));
+        CHECK(places.size() == 4);
+    }
+}
+
 TEST_CASE("every seed that a configuration may hold is dialled, and no more peers of the run before than are kept") {
     // A list of all nodes is a usual configuration; the ones at its end may be those that are left.
     Joiner joiner{Options{}};
