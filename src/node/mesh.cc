@@ -249,8 +249,9 @@ void Mesh::on_wrong_peer(NodeId expected, const Endpoint& address, NodeId found)
 void Mesh::on_send_failed(NodeId to, const Endpoint& address, wire::Purpose purpose,
                           transport::SendFailure failure, const std::string& why, wire::Frame) {
     if (!to.known() && failures_.size() < 1024) failures_[address.str()] = {failure, why};
-    if (failure == transport::SendFailure::foreign && core_ != nullptr) core_->on_foreign(address, why);
-    if (failure == transport::SendFailure::itself && core_ != nullptr) core_->on_itself(address);
+    const bool copy = failure == transport::SendFailure::copy;
+    if ((copy || failure == transport::SendFailure::foreign) && core_ != nullptr) core_->on_foreign(address, why);
+    if ((copy || failure == transport::SendFailure::itself) && core_ != nullptr) core_->on_itself(address);
     log::debug("link.send_failed", {{"to", to.known() ? to.brief() : std::string("seed")},
                                     {"address", address.str()},
                                     {"purpose", wire::name_of(purpose)},

@@ -19,6 +19,8 @@ namespace {
 
 constexpr Duration kTick = 1s;
 constexpr std::size_t kDialsMax = 512;
+/// Of those: a holder of many blobs dials thousands of owners at once, and no probe may fail for that.
+constexpr std::size_t kDialsOfGossip = 64;
 /// Of the links that a new key makes old, closed in one tick: a mesh shall not dial all its links anew at once.
 constexpr std::size_t kRemadeAtOnce = 4;
 /// A retired link whose peer does not hang up.
@@ -31,6 +33,7 @@ constexpr std::size_t kInboundOfPeerMax = 4;
 SendFailure failure_of(const GreetError& error) {
     if (!error.refused) return SendFailure::unreachable;
     if (error.foreign()) return SendFailure::foreign;
+    if (error.code == wire::CloseCode::copy) return SendFailure::copy;
     return error.code == wire::CloseCode::itself ? SendFailure::itself : SendFailure::refused;
 }
 
@@ -42,6 +45,7 @@ std::string_view name_of(SendFailure failure) {
         case SendFailure::refused: return "refused";
         case SendFailure::foreign: return "foreign";
         case SendFailure::itself: return "itself";
+        case SendFailure::copy: return "copy";
         case SendFailure::overflow: return "overflow";
         case SendFailure::link_lost: return "link_lost";
     }
@@ -127,7 +131,8 @@ struct ControlMesh::Impl final : ControlLinkOwner {
         const DialKey key{to, address, purpose};
         auto found = dials.find(key);
         if (found == dials.end()) {
-            if (address.empty() || dials.size() >= kDialsMax) {
+            const std::size_t most = kDialsMax - (purpose == wire::Purpose::gossip ? 0 : kDialsOfGossip);
+            if (address.empty() || dials.size() >= most) {
                 return send_failed(key, SendFailure::unreachable,
                                    address.empty() ? "no address is known for " + to.brief()
                                                    : "too many nodes are being dialled at once",

@@ -28,7 +28,8 @@ enum class SendFailure : std::uint8_t {
     unreachable,  // no name, no route, connection refused, silence: try again later
     refused,      // the other side answered and we do not go together: port, version, node id
     foreign,      // refused, for another cluster or another key
-    itself,       // refused: this node, or a copy of its data directory
+    itself,       // refused: this node, or a copy of its data directory that tells of the same address
+    copy,         // refused: a copy of this node's data directory, or its original
     overflow,     // the link's queue was full: the link was dropped
     link_lost,    // the link broke before the frame was handed to the kernel
 };

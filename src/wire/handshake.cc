@@ -10,6 +10,10 @@ constexpr std::string_view kSpace = " \t\r\n\v\f";
 constexpr std::string_view kKeyAdvice =
     "copy the key of this mesh to it (fastreg key show on a member)";
 
+constexpr std::string_view kCopyAdvice =
+    "runs with this node's id at another address: one data directory is a copy of the other; stop the copy, empty its "
+    "directory, not the original, and start it again";
+
 Errc errc_of(CloseCode code) {
     switch (code) {
         case CloseCode::version: return Errc::unsupported;
@@ -17,7 +21,8 @@ Errc errc_of(CloseCode code) {
         case CloseCode::wrong_key:
         case CloseCode::key_needed:
         case CloseCode::key_foreign: return Errc::permission_denied;
-        case CloseCode::itself: return Errc::already_exists;
+        case CloseCode::itself:
+        case CloseCode::copy: return Errc::already_exists;
         case CloseCode::busy: return Errc::busy;
         case CloseCode::going_away: return Errc::unavailable;
         case CloseCode::timeout: return Errc::timeout;
@@ -39,6 +44,7 @@ std::string sentence_of(const Close& close, const VersionRange& ours) {
         case CloseCode::cluster:
             return "is of another cluster: set the same cluster name on both, or take it off the seeds";
         case CloseCode::itself: return "has this node's own id";
+        case CloseCode::copy: return std::string(kCopyAdvice);
         case CloseCode::wrong_key:
             return "has another cluster key: copy the key of its mesh to this node "
                    "(fastreg key show on a member)";
@@ -161,6 +167,7 @@ Status Handshake::judge(const Frame& frame) {
                                           "or take it off the seeds");
     }
     if (peer_.node_id == mine_.node_id) {
+        if (peer_.gossip != mine_.gossip) return refuse(CloseCode::copy, std::string(kCopyAdvice));
         return refuse(CloseCode::itself, "has this node's own id: it is this node itself, "
                                          "or its data directory is a copy of this one's");
     }

@@ -137,7 +137,7 @@ Result<Close> decode_close(ByteView body) {
     FR_TRY_ASSIGN(MapReader in, MapReader::parse(body));
     Close close;
     const auto code = in.number(kCloseCode);
-    const bool known = code >= 1 && code <= static_cast<std::uint64_t>(CloseCode::tls_needed);
+    const bool known = code >= 1 && code <= static_cast<std::uint64_t>(CloseCode::copy);
     close.code = known ? static_cast<CloseCode>(code) : CloseCode::protocol;
     close.text = in.text(kCloseText, kCloseTextMax);
     close.versions = read_versions(in, kCloseLow, kCloseHigh);

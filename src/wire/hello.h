@@ -80,6 +80,7 @@ enum class CloseCode : std::uint8_t {
     busy = 9,         // too many links
     timeout = 10,
     tls_needed = 11,  // the closing node wants TLS on this link, and the other one has none
+    copy = 12,        // both ends have one node id, and two addresses
 };
 
 struct Close {

@@ -117,6 +117,45 @@ TEST_CASE("a second process under this node's id is counted, and the operator is
     CHECK(third.core->warnings().empty());
 }
 
+TEST_CASE("a copy of a data directory whose seed is the original says so, and is no mesh of its own") {
+    // An image of the first node. Each copy took its seed for itself, and after 30 s answered 404 for everything.
+    uv::Loop loop;
+    LiveNode original(loop, 2);
+    LiveNode copy(loop, 2, 0, {original.gossip()});
+    REQUIRE(until(loop, [&] { return !copy.core->warnings().empty(); }));
+    CHECK(copy.core->warnings().front().find("one data directory is a copy of the other") != std::string::npos);
+    REQUIRE_FALSE(copy.core->ready());
+    CHECK(copy.core->ready().error().what.find("refused it") != std::string::npos);
+    CHECK(original.core->ready());
+}
+
+TEST_CASE("a node that has missed a change of the key is held back by its seed, and told by its peers") {
+    // It speaks for nobody in its first 120 s; a seed that refused it after 30 s did not count, and peers never.
+    for (const bool by_seed : {true, false}) {
+        CAPTURE(by_seed);
+        const Endpoint seed{"10.0.0.2", 7946};
+        Disk disk(1);
+        SilentNet net;
+        {
+            Core before(net, *disk.store, core_options("lone"), Rng(1));
+            before.start({});
+            meet(before, 2);
+            before.stop();
+        }
+        disk.store.reset();
+        disk.store = std::move(*store::Store::open(disk.fs, disk.executor, store_options(1)));
+        Core core(net, *disk.store, core_options("lone"), Rng(2));
+        core.start(by_seed ? std::vector{seed} : std::vector<Endpoint>{});
+        net.time = net.time + 60s;
+        core.on_foreign(by_seed ? seed : Endpoint{"10.0.1.1", 7002}, "has another cluster key");
+        net.time = net.time + 600s;
+        core.on_deadline();
+        REQUIRE(core.warnings().size() == 1);
+        CHECK(core.warnings().front().ends_with("has another cluster key"));
+        CHECK(core.ready().has_value() == !by_seed);
+    }
+}
+
 TEST_CASE("two members of one name are both members, and status says so") {
     // A copied configuration file: nothing breaks, but the operator looks at one node and means the other.
     uv::Loop loop;

@@ -52,6 +52,21 @@ TEST_CASE("each purpose has its own link") {
     CHECK(a.mesh->link_count() == 2);
 }
 
+TEST_CASE("a probe is not refused because the directory dials all the owners there are") {
+    uv::Loop loop;
+    Member a(loop, 1);
+    Member b(loop, 2);
+    for (unsigned n = 0; n < 600; ++n) {
+        NodeId owner;
+        owner.bytes[14] = static_cast<std::byte>(n >> 8U);
+        owner.bytes[15] = static_cast<std::byte>(n);
+        owner.bytes[0] = std::byte{0xee};
+        a.mesh->send(owner, {"127.0.0.1", 1}, Purpose::directory, frame(1));
+    }
+    a.mesh->send(b.id, b.address, Purpose::gossip, frame(2));
+    CHECK(until(loop, [&] { return b.frames.size() == 1; }));
+}
+
 TEST_CASE("a seed is dialled by name without knowing who answers, and used again by its address") {
     // Join knows host:port only; a localhost name may resolve to ::1 first, where nobody listens.
     uv::Loop loop;

@@ -206,6 +206,7 @@ class Core final : private transfer::LocalBlobs {
     Instant judge_seeds_until_;  // a seed that refuses this node until then holds it back
     std::set<Endpoint> seeds_;   // of the configuration
     std::map<Endpoint, std::string> foreign_seeds_;  // those that refuse this node, and why
+    std::string foreign_peer_;   // why a peer of the last run refused this node, while it has met nobody
     bool held_back_ = false;     // such a seed was met before any member
     bool caught_up_ = false;     // every shard that it owned at one moment of this run was copied
     Instant catch_up_until_;     // no longer than that is waited for it

@@ -93,7 +93,7 @@ void Core::start(const std::vector<Endpoint>& seeds) {
     }
     member_changed(self);
     if (known.empty() && !seeds.empty()) alone_until_ = parts_.now() + kAloneAfter;
-    judge_seeds_until_ = parts_.now() + kAloneAfter;
+    judge_seeds_until_ = parts_.now() + (known.empty() ? kAloneAfter : kDeadOwnerGrace);
     unmet_from_ = parts_.now() + kMeetWithin;
     later_.emplace(unmet_from_, [this] {
         if (!unmet()) return;
@@ -134,10 +134,12 @@ void Core::set_seeds(const std::vector<Endpoint>& seeds) {
 }
 
 void Core::on_foreign(const Endpoint& address, const std::string& why) {
-    if (!seeds_.contains(address)) return;
-    foreign_seeds_[address] = why;
     const auto counts = parts_.gossip.counts();
     const bool met = counts.alive + counts.suspect + counts.stopping + counts.dead + counts.left > 0;
+    // The address of a peer may be another mesh's by now: that holds no node back.
+    if (!met && remembered_.contains(address)) foreign_peer_ = why;
+    if (!seeds_.contains(address)) return;
+    foreign_seeds_[address] = why;
     // One that has long answered for a mesh of its own goes on, with the warning.
     if (!met && parts_.now() < judge_seeds_until_) held_back_ = true;
 }
@@ -229,6 +231,9 @@ std::vector<std::string> Core::warnings() const {
         break;
     }
     for (const auto& [seed, why] : foreign_seeds_) all.push_back("seed " + seed.str() + " refused this node: " + why);
+    if (foreign_seeds_.empty() && !foreign_peer_.empty()) {
+        all.push_back("this node is alone, and a peer of its last run refused it: " + foreign_peer_);
+    }
     if (foreign_seeds_.empty() && unmet()) {
         all.push_back("no other member has answered at " + names_of(seeds_) +
                       ": this node is alone until one does");
@@ -254,6 +259,7 @@ void Core::member_changed(const Member& member, bool replaced) {
     if (member.id == parts_.self) return;
     if (member.reachable()) {
         held_back_ = false;
+        foreign_peer_.clear();
         alone_until_ = {};  // it has met its mesh: who dies now is dead, not unmet
     }
     if (started_) save_peers_at_ = std::min(save_peers_at_, now + kSavePeersSoon);
