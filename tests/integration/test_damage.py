@@ -51,6 +51,28 @@ def test_a_file_that_is_not_whole_is_found_at_the_start():
         check("peer.blamed" not in node.log_text(), "nobody is blamed for the size of a file here")
 
 
+def test_a_rotten_cached_copy_is_not_taken_for_the_last_one():
+    """Asked to take over from a node that left, its holder said yes without a look, and the good copy was gone."""
+    with Mesh(2, "--replicas", "1") as mesh:
+        layer = os.urandom(3_000_000)
+        url, digest = pushed(mesh, layer)
+        check(mesh[2].get(url).body == layer, "a cached copy")
+        until(lambda: kept(mesh[2], digest, layer), "is kept")
+        flip(file_of(mesh[2], digest), 5)
+        mesh[1].cli("leave")
+        check(mesh[2].get(url).body == layer, "it was fetched anew before the other one went")
+
+
+def test_a_layer_that_is_pushed_again_replaces_its_rotten_copy():
+    """That is what an operator does when clients complain of a digest; the upload was thrown away for the old file."""
+    with Mesh(1) as mesh:
+        layer = os.urandom(300_000)
+        url, digest = pushed(mesh, layer)
+        flip(file_of(mesh[1], digest), 5)
+        equal(mesh[1].request("POST", f"/v2/d/d/blobs/uploads/?digest={digest}", layer).status, 201, "pushed again")
+        check(mesh[1].get(url).body == layer, "the right bytes")
+
+
 def test_a_file_that_goes_or_is_cut_under_a_running_node():
     """The request that meets it is answered from another copy; nobody is told that the blob is unknown."""
     with Mesh(2) as mesh:

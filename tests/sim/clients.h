@@ -54,7 +54,7 @@ class Clients {
     void pull(std::size_t node, std::size_t blob, std::uint64_t begin, std::uint64_t end,
               std::function<void(bool)> done);
 
-    /// {node, blob}: that copy was changed behind the node's back. Its own clients get it as it is until it is verified.
+    /// {node, blob}: that copy was changed behind the node's back. Its own clients get it so until it is verified.
     std::optional<std::pair<std::size_t, Digest>> spoiled;
     /// Asked at the beginning of each pull; what it gives is called when the node says that it cannot.
     std::function<std::function<void()>(std::size_t node, const BlobTruth&)> watch_pull;
@@ -67,10 +67,6 @@ class Clients {
     /// Once, a moment after a client was promised something: before anything more is done about it.
     void on_next_promise(std::function<void()> job) { on_promise_ = std::move(job); }
 
-    /// Of acknowledged images whose blobs `lost` says yes to.
-    void forget_promises(const std::function<bool(const Digest&)>& lost) {
-        for (BlobTruth& blob : blobs_) blob.replicated = blob.replicated && !lost(blob.digest);
-    }
     [[nodiscard]] const std::deque<BlobTruth>& blobs() const { return blobs_; }
     [[nodiscard]] const std::map<std::pair<std::string, std::string>, std::vector<WriteTruth>>& keys() const {
         return keys_;

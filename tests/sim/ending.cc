@@ -21,6 +21,7 @@ class Ending {
         world_.note("the faults stop");
         stage_.healed = true;
         network_.heal();
+        if (stage_.liars_mend) mend_liars();
         set_clocks();
         for (std::size_t i = 0; i < nodes_.size(); ++i) {
             nodes_[i]->fs().set_capacity(1ULL << 40U);
@@ -121,7 +122,8 @@ class Ending {
             const BlobTruth& truth = clients_.blobs()[blob];
             bool kept = truth.replicated;
             for (const auto& [node, disk] : truth.durable_at) {
-                kept = kept || (nodes_[node]->disk_life() == disk && invariants_.trusts_disk(node) && stage_.honest(node));
+                const bool same_disk = nodes_[node]->disk_life() == disk && invariants_.trusts_disk(node);
+                kept = kept || (same_disk && stage_.honest(node));
             }
             if (!kept) {  // it may be lost: then the node has to say so
                 clients_.pull(world_.rng.below(nodes_.size()), blob, 0, truth.bytes.size(), [](bool) {});
@@ -136,10 +138,13 @@ class Ending {
         while (left_ > 0 && !world_.failure()) world_.run_for(500ms);
     }
 
-    /// Every acknowledged image has as many homes as it was promised, whoever was lost. A liar may hold that up, and
-    /// so now they mend their ways.
-    void restore_copies() {
+    void mend_liars() {
         for (std::size_t i = 0; i < nodes_.size(); ++i) network_.set_lie(i, Lie::none);
+    }
+
+    /// Every acknowledged image has as many homes as it was promised, whoever was lost.
+    void restore_copies() {
+        mend_liars();  // they could hold it up
         const Instant begin = world_.now();
         for (auto why = too_few_copies(); !why.empty() && !world_.failure(); why = too_few_copies()) {
             if (world_.now() > begin + kRestoreWithin) return world_.broken("copies are not restored: " + why);

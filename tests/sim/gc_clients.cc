@@ -163,13 +163,6 @@ void GcClients::remove(std::size_t node, std::size_t image) {
 
 // --- what was promised -----------------------------------------------------------------------------
 
-void GcClients::forget_promises(const std::function<bool(const Digest&)>& lost) {
-    for (Image& image : images_) {
-        const auto is_lost = [&](std::size_t at) { return lost(layers_[at].digest); };
-        if (lost(image.digest) || std::ranges::any_of(image.layers, is_lost)) image.promised = false;
-    }
-}
-
 void GcClients::check() {
     for (const Image& image : images_) {
         if (!image.promised) continue;

@@ -28,8 +28,6 @@ class GcClients {
     void read_everything(std::function<void(bool)> done);
     /// Lets a node look for garbage.
     void look(std::size_t node);
-    /// As for Clients.
-    void forget_promises(const std::function<bool(const Digest&)>& lost);
     /// As for Clients: 404 is no more than a reason to ask again.
     void expect_old_answers() { old_answers_ = true; }
 

@@ -332,4 +332,51 @@ TEST_CASE("a blob whose three owners in the directory die together is found all 
     }
 }
 
+TEST_CASE("after meta.db was lost, cached copies are cached copies again and homes are homes") {
+    // All files counted as pushes for ever: none made room, and none was counted or copied as a home is.
+    SmallMesh mesh(1, 4);
+    REQUIRE(mesh.start_all());
+    for (const std::size_t i : {0, 1, 2}) REQUIRE(mesh.push(i));
+    REQUIRE(mesh.pull_all(0));
+    SimNode& node = *mesh.nodes[0];
+    const auto before = node.store().list();
+    REQUIRE(std::ranges::any_of(before, [](const auto& blob) { return !blob.info.home; }));
+    node.crash();
+    for (const std::string name : {"", "-wal", ".bak"}) (void)node.fs().unlink(kDataDir + ("/meta.db" + name));
+    REQUIRE(node.start({mesh.nodes[1]->gossip()}));
+    CHECK(std::ranges::all_of(node.store().list(), [](const auto& blob) { return blob.info.pushed; }));
+    mesh.world.run_for(60s);
+    for (const auto& blob : before) {
+        const auto now = node.store().find(blob.digest);
+        REQUIRE(now);
+        const auto homes = std::ranges::count_if(mesh.nodes, [&](const auto& other) {
+            const auto info = other->store().find(blob.digest);
+            return info && info->home;
+        });
+        CHECK(homes >= 2);
+        CHECK((now->home || !now->pushed));
+        if (!blob.info.home) CHECK_FALSE(now->home);
+    }
+}
+
+TEST_CASE("a home that lost its bytes is named as a home again, though a client's pull brought them back") {
+    SmallMesh mesh(1, 3);
+    REQUIRE(mesh.start_all());
+    REQUIRE(mesh.push(0));
+    SimNode& node = *mesh.nodes[0];
+    const Digest digest = mesh.clients.blobs().back().digest;
+    // Its own try fails, and the next is some seconds away.
+    mesh.network.split_off({0});
+    REQUIRE(node.fs().unlink(blob_path(digest)));
+    node.store().verify(digest, [](const Result<store::VerifyReport>&) {});
+    mesh.world.run_for(12s);
+    mesh.network.split_off({});
+    REQUIRE(mesh.pull_all_at_last(0));
+    mesh.world.run_for(60s);
+    const auto named = mesh.nodes[1]->core().directory().named(mesh.world.now(), digest);
+    const auto at = std::ranges::find(named, node.id(), &directory::Holder::node);
+    REQUIRE(at != named.end());
+    CHECK(at->kind == directory::HolderKind::home);
+}
+
 }  // namespace fastreg::sim

@@ -34,7 +34,8 @@ class Stage {
     GcClients gc_clients;
     Invariants invariants;
     std::optional<std::size_t> switched_off;  // does not start
-    bool healed = false;  // the faults have stopped
+    bool healed = false;      // the faults have stopped
+    bool liars_mend = false;  // with them; else they lie on until every node has pulled everything
 };
 
 }  // namespace fastreg::sim

@@ -277,18 +277,14 @@ void Striker::leave_when_handed_off(std::size_t i, std::uint64_t life, Instant l
     if (node.core().handoff().done()) {
         world_.count("leave.done");
         world_.note("node " + std::to_string(i) + " has handed off and leaves");
-        // Where the others were away but one, that one has the only copies: nobody can promise what a liar keeps.
-        const auto with_liars_alone = [&](const Digest& digest) {
-            const auto is_home = [&](const auto& other, bool is_honest) {
-                if (!other->running() || other.get() == &node || stage_.honest(other->index()) != is_honest) return false;
-                const auto info = other->store().find(digest);
+        // Where the others were away but one, that one has the only copies: no client gets them while it lies.
+        stage_.liars_mend = stage_.liars_mend || std::ranges::any_of(node.store().list(), [&](const auto& blob) {
+            return std::ranges::none_of(nodes_, [&](const auto& other) {
+                if (!other->running() || other.get() == &node || !stage_.honest(other->index())) return false;
+                const auto info = other->store().find(blob.digest);
                 return info && info->home;
-            };
-            return std::ranges::none_of(nodes_, [&](const auto& other) { return is_home(other, true); }) &&
-                   std::ranges::any_of(nodes_, [&](const auto& other) { return is_home(other, false); });
-        };
-        clients_.forget_promises(with_liars_alone);
-        gc_clients_.forget_promises(with_liars_alone);
+            });
+        });
         wiped_ = i;
         node.leave([this, i] {
             nodes_[i]->wipe();

@@ -103,7 +103,7 @@ void Core::act(transfer::Action& action) {
                                   {"digest", blame->digest.brief()},
                                   {"why", blame->why}});
     } else if (const auto* hint = std::get_if<t::WrongHint>(&action)) {
-        parts_.directory.on_wrong_hint(parts_.now(), hint->digest, hint->node, parts_.directory_out);
+        downloads_.on_wrong_hint(*hint);
     } else if (const auto* doubted = std::get_if<t::Doubted>(&action)) {
         downloads_.doubted(doubted->digest, doubted->by);
     } else if (const auto* drop = std::get_if<t::DropLink>(&action)) {

@@ -290,7 +290,9 @@ void Downloads::on_lookup_failed(const directory::LookupFailed& failed) {
     lookups_.erase(open);
     // Owners that died together keep their places for minutes. Homes are placed by the same rank, and in a small mesh
     // these are all members.
-    if (failed.why.code == Errc::unavailable) {
+    const auto at = downloads_.find(failed.digest);
+    if (at != downloads_.end() && failed.why.code == Errc::unavailable) {
+        at->second.guesses = true;
         for (const NodeId& node : parts_.owners.ranked(shard_of(failed.digest), kGuessedMax)) {
             if (!parts_.owners.reachable(node)) continue;
             parts_.transfer.on_holder(parts_.now(), failed.digest, {node, false}, parts_.transfer_out);
@@ -298,6 +300,12 @@ void Downloads::on_lookup_failed(const directory::LookupFailed& failed) {
     }
     parts_.transfer.on_lookup_failed(parts_.now(), failed.digest, parts_.transfer_out);
     fetch_first_hand(failed.digest);
+}
+
+void Downloads::on_wrong_hint(const transfer::WrongHint& hint) {
+    const auto at = downloads_.find(hint.digest);
+    if (at != downloads_.end() && at->second.guesses) return;  // it may have been nobody's hint
+    parts_.directory.on_wrong_hint(parts_.now(), hint.digest, hint.node, parts_.directory_out);
 }
 
 void Downloads::fetch_first_hand(const Digest& digest) {
@@ -349,8 +357,10 @@ void Downloads::completed(const transfer::Completed& action) {
             log::info("blob.pulled",
                       {{"digest", digest.brief()}, {"bytes", size}, {"ms", millis_of(took)}, {"from", from}});
             parts_.transfer.on_complete_blob(parts_.now(), digest, size, parts_.transfer_out);
-            parts_.directory.on_have(parts_.now(), digest, size, directory::HolderKind::cache,
-                                     parts_.directory_out);
+            // A home that had lost its bytes is one again, whoever has asked for them.
+            const auto info = parts_.store.find(digest);
+            const auto kind = info && info->home ? directory::HolderKind::home : directory::HolderKind::cache;
+            parts_.directory.on_have(parts_.now(), digest, size, kind, parts_.directory_out);
             for (auto& [ticket, waiter] : waiters) waiter({});
             parts_.drain();
         });
@@ -365,8 +375,9 @@ void Downloads::failed(const transfer::Failed& action) {
 }
 
 /// "node2 is busy, node3 did not answer": of the first few.
-std::string Downloads::what_was_said(const std::vector<transfer::PeerSaid>& peers) const {
+std::string Downloads::what_was_said(std::vector<transfer::PeerSaid> peers) const {
     constexpr std::size_t kNamed = 5;
+    std::ranges::stable_partition(peers, [](const auto& peer) { return peer.said != transfer::Said::not_here; });
     std::string text;
     for (std::size_t i = 0; i < std::min(peers.size(), kNamed); ++i) {
         text += (i == 0 ? "" : ", ") + parts_.name_of_node(peers[i].node) + " " + in_words(peers[i].said);

@@ -59,6 +59,9 @@ class Downloads {
     /// The file of a blob that acquire() or has() said is here. Errc::not_found: it was not, or not with its size any
     /// more, and was withdrawn: acquire it again. Other errors: this node cannot read it now.
     void open(const Digest& digest, std::function<void(Result<std::shared_ptr<store::File>>)> done);
+    using OnVerified = std::function<void(const Result<store::VerifyReport>&)>;
+    /// Hashes the blob's file once for all who ask meanwhile.
+    void verify(const Digest& digest, OnVerified done);
     /// A reader found the file short or unreadable in the middle: looks at it, and withdraws what is bad.
     void suspect(const Digest& digest);
     /// The peer `by` says that what it got of this blob does not hold: reads the file back, one at a time and each
@@ -85,6 +88,7 @@ class Downloads {
     void cancel_serve(const transfer::CancelServe& action);
     void need_chain(const transfer::NeedChain& action);
     void unverify(const transfer::Unverify& action);
+    void on_wrong_hint(const transfer::WrongHint& hint);
     void look_up(const transfer::LookUp& action);
     /// `chunk`, if any, was stored.
     void have(const Digest& digest, std::optional<ChunkIndex> chunk);
@@ -141,6 +145,7 @@ class Downloads {
         directory::LookupId lookup = 0;
         bool passing = false;  // `partial` is in memory, and holds what the streams need
         bool asking_room = false;
+        bool guesses = false;  // no owner answered a look-up, and members were asked that nobody named
         std::shared_ptr<store::PassFile> memory;  // of its streams that began while it passed through
     };
     struct Stream {
@@ -167,7 +172,7 @@ class Downloads {
     void fetch_first_hand(const Digest& digest);
     /// Members have it whole: whether its registry is asked as well.
     void look_beside(const Digest& digest);
-    [[nodiscard]] std::string what_was_said(const std::vector<transfer::PeerSaid>& peers) const;
+    [[nodiscard]] std::string what_was_said(std::vector<transfer::PeerSaid> peers) const;
 
     // downloads/readers.cc
     void end_stall(Stream& stream);
@@ -181,9 +186,6 @@ class Downloads {
     void cut_streams(const transfer::Unverify& action, const ChunkGrid& grid, Download& download);
 
     // downloads/files.cc
-    using OnVerified = std::function<void(const Result<store::VerifyReport>&)>;
-    /// Hashes the blob's file once for all who ask meanwhile.
-    void verify(const Digest& digest, OnVerified done);
     void read_back_next();
     void read_back(const Digest& digest);
     [[nodiscard]] bool is_new_word(Recent<Digest, Instant>& said, const Digest& digest, Duration again) const;

@@ -15,6 +15,8 @@ constexpr Duration kAskAgain = 3s;
 constexpr Duration kLeaverStays = 60s;
 /// Nobody but a node that leaves waits for it.
 constexpr Duration kReleaseAgain = 15s;
+/// A large blob may take longer to hash than the asker waits: its next question must not begin that anew.
+constexpr Duration kHashHolds = 10min;
 /// Look-ups of this file; those of downloads count from 1 (node/downloads/downloads.cc).
 constexpr directory::LookupId kLookupBase = directory::LookupId{1} << 62U;
 }  // namespace
@@ -32,6 +34,7 @@ void Homes::ensure(const Digest& digest, std::uint64_t size, Instant deadline, D
     Placing& placing = placings_[digest];
     placing.size = size;
     placing.waiters.emplace_back(deadline, std::move(done));
+    if (std::exchange(placing.sorts_out, false)) placing.release = false;
     if (!placing.release) {
         placing.confirm = true;
         if (garbage_.touched) garbage_.touched(digest);
@@ -62,7 +65,24 @@ void Homes::release(const Digest& digest, std::uint64_t size, Instant deadline, 
 }
 
 void Homes::become_home(const Digest& digest, std::uint64_t size, std::optional<NodeId> holder,
-                        std::function<void(Status)> done) {
+                        std::function<void(Status)> done, bool last) {
+    // Others may give up theirs for this copy, and it may have lain here for months. A bad one is fetched anew.
+    const auto info = parts_.store.find(digest);
+    const bool just_pushed = info && info->pushed && !holder;
+    const Instant* hashed = hashed_.find(digest);
+    const bool just_hashed = hashed != nullptr && parts_.now() < *hashed + kHashHolds;
+    if (!info || !info->verified || just_hashed || (!last && (info->home || just_pushed))) {
+        return keep_as_home(digest, size, holder, std::move(done));
+    }
+    downloads_.verify(digest, [=, this, done = std::move(done)](const Result<store::VerifyReport>& report) {
+        if (!report && parts_.store.find(digest)) return done(tl::unexpected<Error>(report.error()));
+        if (report && report->good) hashed_.put(digest, parts_.now());
+        keep_as_home(digest, size, holder, done);
+    });
+}
+
+void Homes::keep_as_home(const Digest& digest, std::uint64_t size, std::optional<NodeId> holder,
+                         std::function<void(Status)> done) {
     if (const auto info = parts_.store.find(digest); info && info->home && info->verified) {
         done({});
         return;
@@ -305,7 +325,7 @@ void Homes::on_message(NodeId from, const wire::NodeMessage& message) {
                 reply.kept_ms = static_cast<std::uint64_t>(millis_of(parts_.options.gc_grace));
                 parts_.send_directory(from, wire::encode(reply));
             }
-        });
+        }, ask->few);
         return;
     }
     const auto* said = std::get_if<wire::HomeReply>(&message);
@@ -363,6 +383,19 @@ void Homes::on_found(const directory::Found& found) {
     lookups_.erase(open);
     const auto at = placings_.find(digest);
     if (at == placings_.end()) return;
+    if (std::exchange(at->second.sorts_out, false)) {
+        const auto homes = static_cast<std::size_t>(std::ranges::count_if(found.holders, [&](const auto& holder) {
+            return holder.kind == directory::HolderKind::home && holder.node != parts_.self;
+        }));
+        // The last copy of a push, or one of a mirrored blob: it is neither copied nor given up.
+        if (homes == 0) {
+            --looking_over_;
+            placings_.erase(at);
+            if (!found.authoritative) doubt({digest});
+            return;
+        }
+        at->second.release = homes >= parts_.options.replicas;
+    }
     for (const auto& holder : found.holders) {
         const bool home = holder.kind == directory::HolderKind::home;
         if (!home || holder.node == parts_.self) continue;

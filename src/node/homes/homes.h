@@ -112,6 +112,7 @@ class Homes {
         bool look_first = false;   // others may be homes already, though this node has the blob
         bool looked_over = false;  // the first to wait is the look-over
         bool release = false;      // this node is to be no home any more
+        bool sorts_out = false;    // a release, unless the directory names too few homes: see sort_out()
         bool confirm = false;      // somebody waits who must not take the directory's word
         bool few = false;          // those who keep it are told that they are fewer than there should be
         struct Kept {
@@ -147,9 +148,12 @@ class Homes {
     /// By another member.
     [[nodiscard]] bool asked_for(const Digest& digest) const;
     void tell_not_healed(const Digest& digest, std::uint64_t size, const Error& why);
-    /// `holder`: who is known to have it, besides whom the directory knows.
+    /// `holder`: who is known to have it, besides whom the directory knows. A cached copy is hashed first, and that of
+    /// a home when it may be the `last`.
     void become_home(const Digest& digest, std::uint64_t size, std::optional<NodeId> holder,
-                     std::function<void(Status)> done);
+                     std::function<void(Status)> done, bool last = false);
+    void keep_as_home(const Digest& digest, std::uint64_t size, std::optional<NodeId> holder,
+                      std::function<void(Status)> done);
     /// Those who are homes by hearsay, or said so long ago that they may collect it before long, are asked.
     void confirm(const Digest& digest, Placing& placing);
     void finish(std::map<Digest, Placing>::iterator at, bool late);
@@ -166,6 +170,9 @@ class Homes {
     void restore_some(Instant now);
     [[nodiscard]] Instant next_look_over() const;
     void look_over(const Digest& digest, std::uint64_t size);
+    /// It counts as a push and is no home, as all files do that a restored meta.db has no row of. It becomes a cached
+    /// copy when enough homes say that they keep it, and a home where there are some but too few.
+    void sort_out(const Digest& digest, std::uint64_t size);
     /// Homes there should be; `elsewhere`: beside this node.
     [[nodiscard]] std::size_t wanted(bool elsewhere = false) const;
 
@@ -194,6 +201,7 @@ class Homes {
     std::map<Digest, Lost> lost_;
     std::set<std::pair<Instant, Digest>> to_restore_;  // of these, who is not being asked for now
     std::size_t restoring_ = 0;
+    Recent<Digest, Instant> hashed_{1024};                      // when become_home() found it good
     Recent<Digest, Instant> not_healed_{1024};                  // when the log was told
     // Who waits for these copies: the latest question for a copy, and the latest touch (node/gc/touches.h); 0: none.
     std::map<std::pair<NodeId, Digest>, std::array<RequestId, 2>> keeping_;

@@ -25,6 +25,11 @@ constexpr std::size_t kRestoringMax = 16;
 }  // namespace
 
 void Homes::on_start() {
+    std::set<Digest> unsorted;
+    for (const auto& entry : parts_.store.list()) {
+        if (entry.info.pushed && !entry.info.home) unsorted.insert(entry.digest);
+    }
+    doubt(unsorted);
     if (parts_.options.replicas < 2) return;
     for (const auto& home : parts_.store.homes()) note_short(home.digest);
     doubt_own();
@@ -103,7 +108,8 @@ void Homes::look_over_some(Instant now) {
         if (garbage_.condemned && garbage_.condemned(digest)) {
             short_.erase(digest);  // no repository links it: a new copy would only begin the grace anew
         } else if (const auto info = parts_.store.find(digest)) {
-            look_over(digest, info->size);
+            const bool unsorted = info->pushed && !info->home && !short_.contains(digest);
+            unsorted ? sort_out(digest, info->size) : look_over(digest, info->size);
         } else if (!lost_.contains(digest)) {
             short_.erase(digest);
         }
@@ -129,6 +135,22 @@ void Homes::look_over(const Digest& digest, std::uint64_t size) {
         --looking_over_;
         // Behind all that was not tried yet: those whose members refuse must not keep out the others.
         if (!copies.enough()) enqueue(digest, parts_.now() + kCatchUp);
+    });
+    advance(digest, placing);
+}
+
+void Homes::sort_out(const Digest& digest, std::uint64_t size) {
+    if (placings_.contains(digest)) return;
+    Placing& placing = placings_[digest];
+    placing.size = size;
+    placing.release = placing.sorts_out = placing.looked_over = true;
+    ++looking_over_;
+    placing.waiters.emplace_back(parts_.now() + kCatchUp, [this, digest](const Copies& copies) {
+        --looking_over_;
+        const auto info = parts_.store.find(digest);
+        if (!info || (info->home && copies.enough())) return;
+        if (info->home || copies.kept < parts_.options.replicas) return enqueue(digest, parts_.now() + kCatchUp);
+        parts_.store.forget_push(digest, [](const Status&) {});  // else at the next start
     });
     advance(digest, placing);
 }

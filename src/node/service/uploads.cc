@@ -219,13 +219,19 @@ void Service::commit_upload(const Name& name, const r::UploadId& id, const Diges
     if (!begun) {
         return say(answer, write_refused(name, text_of(id, name.repository), begun.error()));
     }
-    if (!upload_files_[id].restricted) return keep_upload(name, id, digest, asker, std::move(answer));
-    marks_.leave(PrivateMarks::kPushed, {digest}, [=, this](const Status& marked) {
+    const auto keep = [=, this](const Status& marked) {
         if (marked && upload_files_.contains(id)) return keep_upload(name, id, digest, asker, answer);
         drop_upload(id);
         const Error why = marked ? Error{Errc::not_found, 0, "the upload has ended; start again"} : marked.error();
         say(answer, refusal(why, r::ErrorCode::blob_upload_unknown));
-    });
+    };
+    const auto mark = [=, this, restricted = upload_files_[id].restricted] {
+        restricted ? marks_.leave(PrivateMarks::kPushed, {digest}, keep) : keep({});
+    };
+    const auto here = core_.store().find(digest);
+    if (!here || here->size != *begun) return mark();
+    // The store keeps the copy that it has. Who pushes a layer again may do so because that one has gone bad.
+    core_.downloads().verify(digest, [mark](const Result<store::VerifyReport>&) { mark(); });
 }
 
 void Service::keep_upload(const Name& name, const r::UploadId& id, const Digest& digest, const Asker& asker,

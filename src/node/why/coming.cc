@@ -146,9 +146,9 @@ void why_coming(const NodeFacts& node, const BlobFacts& blob, Causes& causes) {
             .with("nodes", busy.ids);
     }
     if (const Told wrong = who_said(blob, {Said::not_here}); !wrong.names.empty()) {
-        causes.plain(cause::kPeerHasNot,
-                     listed(wrong.names) + " answered that it does not have it, though the directory named it; the "
-                     "directory is told.")
+        const char* though = blob.found && !*blob.found ? "; no owner says who has, so members are asked in turn."
+                                                        : ", though the directory named it; the directory is told.";
+        causes.plain(cause::kPeerHasNot, listed(wrong.names) + " answered that it does not have it" + though)
             .with("nodes", wrong.ids);
     }
     if (const Told lost = who_said(blob, {Said::link_lost, Said::no_answer}); !lost.names.empty()) {
