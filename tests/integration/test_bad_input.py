@@ -250,7 +250,7 @@ def test_few_descriptors():
     """Uploads that nobody ends once took every descriptor: the node could not even answer its operator."""
     with Mesh(1, start=False) as mesh:
         node = mesh.make()
-        node.start(files=300)
+        node.start(files=256)
         statuses = []
         for _ in range(330):
             begun = node.request("POST", "/v2/a/b/blobs/uploads/")

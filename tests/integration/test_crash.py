@@ -168,9 +168,9 @@ def test_a_damaged_meta_db_is_restored_from_the_running_backup():
 
 
 def test_a_restart_with_thousands_of_blobs():
-    """A node is ready within seconds however much it keeps (R10: bench/restart has 50,000), and has lost count of
-    nothing; a row without a file is not counted."""
-    count = 8000
+    """A node is ready within seconds however much it keeps (R10), and has lost count of nothing; a row without a
+    file is not counted."""
+    count = 50_000
     with Mesh(2, "--replicas", "1") as mesh:
         node = mesh[2]
         node.stop()

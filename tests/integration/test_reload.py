@@ -2,8 +2,10 @@
 import json
 import os
 import secrets
+import select
 import shutil
 import signal
+import socket
 import sys
 import threading
 import time
@@ -177,20 +179,31 @@ def test_a_bad_file_changes_nothing():
 
 
 def test_seeds_are_joined_and_forgotten():
-    """A seed that is taken off the list is dialled no more; one that is put on it is joined at once."""
-    with Mesh(1) as mesh:
+    """A seed that is taken off the list is dialled no more; one that is put on it is joined at once. A node that is
+    alone dials all its seeds in each turn, so turns are counted by a seed that stays."""
+    with Mesh(1) as mesh, socket.create_server(("127.0.0.1", 0)) as stays, \
+            socket.create_server(("127.0.0.1", 0)) as goes:
         lone = mesh.make()
         lone.config = os.path.join(mesh.root, "lone.toml")
-        write(lone.config, 'join = ["127.0.0.1:1"]\n')
+
+        def name(*seeds):
+            write(lone.config, "join = " + json.dumps([f"127.0.0.1:{seed.getsockname()[1]}" for seed in seeds]) + "\n")
+
+        def dialled(seed, within):
+            return bool(select.select([seed], [], [], within)[0]) and seed.accept()[0].close() is None
+
+        name(stays, goes)
         lone.start("--config", lone.config, "--cluster-key-file", mesh.key_file())
-        until(lambda: "127.0.0.1:1" in lone.log_text(), "the seed that is not there is dialled")
+        check(dialled(stays, 30) and dialled(goes, 30), "both are dialled")
+        name(stays)
+        hangup(lone)
+        while dialled(stays, 0.3) | dialled(goes, 0):  # what was under way
+            pass
+        check(dialled(stays, 60), "the next turn")
+        check(not dialled(goes, 0.5), "the old seed is forgotten")
         write(lone.config, f'join = ["{mesh[1].ready["gossip"]}"]\n')
         hangup(lone)
         until(lambda: lone.status()["members"]["alive"] == 2, "joined")
-        time.sleep(1)
-        before = lone.log_text().count("127.0.0.1:1 ")
-        time.sleep(5)
-        equal(lone.log_text().count("127.0.0.1:1 "), before, "the old seed is forgotten")
 
 
 def test_no_stream_is_dropped():
