@@ -110,7 +110,8 @@ def test_a_dry_run_deletes_nothing():
     with Mesh(2, *FLAGS) as mesh:
         layer, pinned = os.urandom(100_000), os.urandom(70_000)
         digest, _ = mesh[1].push_manifest("team/app", "v1", [layer, pinned])
-        mesh[1].cli("pin", "team/app:v1")  # its own looks collect, too: they may take nothing before this one is done
+        for blob in (layer, pinned):  # its own looks collect, too: they may take nothing before this one is done
+            mesh[1].cli("pin", digest_of(blob))
         delete(mesh[1], "team/app", digest)
         for _ in range(5):
             look = dry_run(mesh[1])
