@@ -40,6 +40,7 @@ class Download {
     /// Named by a neighbour.
     void on_others(const std::vector<NodeId>& nodes);
     void on_lookup_failed(Instant now);
+    void try_again(Instant now, Outbox& out);
     void on_first_hand(Instant now, ChunkIndex chunk, Bytes end_link, Outbox& out);
     void on_upstream_bytes(Instant now) { alive_at_ = now; }
     /// Ends without a word of success; neighbours are told Done.
@@ -283,6 +284,7 @@ class Download {
     Instant stored_at_;
     Instant alive_at_;  // last progress, or a source in sight
     Instant alive_checked_;
+    Instant tried_again_{};  // for a client that came while there was no source
     Instant wake_ = Instant::never();
     Instant next_lookup_ = Instant::never();
     Duration lookup_wait_;

@@ -47,6 +47,17 @@ void Download::on_lookup_failed(Instant now) {
     lookup_wait_ = std::min(lookup_wait_ * 2, context_.options.lookup_max);
 }
 
+// Pauses double, so the last try may be 5 s old when a download is given up: who has just come would be refused
+// though a holder is back.
+void Download::try_again(Instant now, Outbox& out) {
+    if (over_ || now < std::max(alive_at_, tried_again_) + kRedial || has_source(now)) return;
+    tried_again_ = now;
+    lookup_wait_ = context_.options.lookup_first;
+    look_up(now, out);
+    for (const PeerSaid& peer : swarm_.said()) swarm_.dial_again_by(peer.node, now);
+    dial(now, out);
+}
+
 void Download::dial(Instant now, Outbox& out) {
     for (const NodeId& node : swarm_.dial(now, context_)) {
         Neighbour& neighbour = *swarm_.find(node);

@@ -46,7 +46,9 @@ void Download::tick(Instant now, Outbox& out) {
         alive_checked_ = now;
         measure_round_trip();
         if (has_source(now) || mutant(Mutant::download_never_given_up)) alive_at_ = now;
-        if (now >= alive_at_ + context_.options.no_source_timeout) {
+        // The try for a new client has its time; but clients may come without end.
+        const Duration patience = context_.options.no_source_timeout;
+        if (now >= std::clamp(tried_again_ + kAnswerWithin, alive_at_ + patience, alive_at_ + 2 * patience)) {
             std::string why = "downloading " + digest_.str() + ": no member that has the missing chunks answered for " +
                               std::to_string(millis_of(context_.options.no_source_timeout) / 1000) + " s";
             if (other_size_) {

@@ -105,6 +105,13 @@ void Transfer::on_holder(Instant now, const Digest& digest, const Holder& holder
     impl_->settle(now, *download, out);
 }
 
+void Transfer::on_wanted_again(Instant now, const Digest& digest, Outbox& out) {
+    Download* download = impl_->find(digest);
+    if (download == nullptr) return;
+    download->try_again(now, out);
+    impl_->settle(now, *download, out);
+}
+
 void Transfer::on_lookup_failed(Instant now, const Digest& digest, Outbox& out) {
     Download* download = impl_->find(digest);
     if (download == nullptr) return;

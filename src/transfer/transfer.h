@@ -115,6 +115,8 @@ class Transfer {
                     const std::vector<Holder>& holders, Outbox& out);
     /// A holder that another than the directory named, such as the node that asks for a second copy.
     void on_holder(Instant now, const Digest& digest, const Holder& holder, Outbox& out);
+    /// One more client waits for a download that runs. One that has been without a source looks and dials at once.
+    void on_wanted_again(Instant now, const Digest& digest, Outbox& out);
     void on_lookup_failed(Instant now, const Digest& digest, Outbox& out);
     /// Chunk `chunk` came from upstream and is stored; `end_link` is S_(chunk+1), empty for the last
     /// chunk (whose hash the driver compared with the digest). In order from 0 it makes the chain.

@@ -165,6 +165,24 @@ TEST_CASE("a download whose only source is in quarantine for another blob ends, 
     CHECK(std::ranges::count(failed, other, &Failed::digest) == 1);
 }
 
+TEST_CASE("a client that comes to a download without a source gets a try of its own, but clients keep none for ever") {
+    // Seed 2343: the last look-up was 5 s old, the home was back since, and who came a second before the end got 503.
+    CoreRig rig;
+    rig.start();
+    rig.wait(9s);
+    const auto before = rig.all<LookUp>().size();
+    rig.core.on_wanted_again(rig.now, rig.digest, rig.out);
+    rig.core.on_wanted_again(rig.now, rig.digest, rig.out);
+    CHECK(rig.all<LookUp>().size() == before + 1);
+    rig.wait(2s);
+    CHECK(rig.all<Failed>().empty());
+    for (int second = 0; second < 10; ++second) {
+        rig.core.on_wanted_again(rig.now, rig.digest, rig.out);
+        rig.wait(1s);
+    }
+    CHECK(rig.all<Failed>().size() == 1);
+}
+
 TEST_CASE("a liar that gives a chain and no chunk does not keep a pull from an honest holder") {
     // Its chain stood, the holder was shunned for chunks that did not fit it, and the pull waited for the liar.
     CoreRig rig;

@@ -113,6 +113,7 @@ Downloads::Download& Downloads::start(const Digest& digest, std::optional<std::u
         download.size = size;
         parts_.transfer.want(parts_.now(), digest, size, {}, std::nullopt, parts_.transfer_out);
     }
+    if (!is_new) parts_.transfer.on_wanted_again(parts_.now(), digest, parts_.transfer_out);
     return download;
 }
 
