@@ -317,7 +317,8 @@ bool Striker::copying() const {
     const SimNode& node = *nodes_[*wiped_];
     if (!node.running()) return true;
     const auto stats = node.core().repo().stats();
-    return stats.shards_owned == 0 || stats.shards_copying > 0;
+    const bool met_nobody = !node.core().gossip().any_member([](const Member&) { return true; });
+    return met_nobody || stats.shards_owned == 0 || stats.shards_copying > 0;
 }
 
 bool Striker::takes_away(Fault fault) {
