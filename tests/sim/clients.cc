@@ -260,6 +260,8 @@ void Clients::write_names(const PushPtr& push) {
         ended(question);
         if (!status) return world_.count("push.rows_refused");
         world_.count("push.ok");
+        world_.note("node " + std::to_string(push->node) + " pushed " + push->repo + ":" + push->tag + " = " +
+                    blobs_[push->blobs.back()].digest.brief());
         keys_[{push->repo, push->tag}][at].end = world_.now();
         promised();
         for (const std::size_t index : push->blobs) {
@@ -367,10 +369,13 @@ void Clients::list_tags(std::size_t node, const std::string& repo) {
     world_.count("client.list");
     nodes_[node]->core().read_rows(
         repo, repo::Query::prefix(std::string(repo::kTagPrefix), {}, 100),
-        [this, repo, start = world_.now(), question = asked(node)](
+        [this, repo, node, start = world_.now(), question = asked(node)](
             const Result<std::vector<repo::Row>>& rows, bool more) {
             ended(question);
             if (!rows) return;
+            std::string owners;
+            for (const NodeId& owner : nodes_[node]->core().repo().owners(repo)) owners += " " + owner.brief();
+            world_.note("node " + std::to_string(node) + " lists " + repo + ", owned by" + owners);
             if (more) world_.broken("a list of few tags says that there are more");
             std::map<std::string, Digest> got;
             for (const auto& row : *rows) {

@@ -76,12 +76,12 @@ void add_outage(Plan& plan, Outage outage, Rng& rng) {
     plan.outage_until = plan.outage_from + least + below(60s, rng);
     plan.active = plan.outage_until + kEventful / 2;
     // Of two parts the larger stamp wins, which is the later write only by right clocks. One member is replaced at a
-    // time, and one disk is lost at most.
+    // time, and one disk is lost at most. A node of the version before does not say whom it counts as an owner.
     std::erase_if(plan.events, [&](const Plan::Event& event) {
         const Fault fault = event.fault;
         const bool clock = fault == Fault::clock_skew || fault == Fault::clock_jump;
-        return (outage == Outage::split && clock) || fault == Fault::clock_drift || fault == Fault::wipe ||
-               fault == Fault::leave || (outage == Outage::death && (destroys(fault) || fault == Fault::old_version));
+        return (outage == Outage::split ? clock : fault == Fault::old_version) || fault == Fault::clock_drift ||
+               fault == Fault::wipe || fault == Fault::leave || (outage == Outage::death && destroys(fault));
     });
     for (auto& event : plan.events) event.at = eventful_times(plan)[rng.below(3)] + below(kEventful, rng);
 }

@@ -344,6 +344,9 @@ void Striker::cut(bool one_way, Duration span) {
             if (!one_way) ways.emplace_back(all[b], all[a]);
         }
     }
+    std::string names;
+    for (std::size_t a = 0; a < few; ++a) names += " " + std::to_string(all[a]);
+    world_.note("cut off for " + std::to_string(millis_of(span * 2)) + " ms:" + names);
     for (const auto& [from, to] : ways) network_.block(from, to, true);
     world_.after(span * 2, [this, ways] {
         for (const auto& [from, to] : ways) network_.block(from, to, false);
