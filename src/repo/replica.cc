@@ -22,6 +22,9 @@ std::uint64_t row_hash(const Row& row) {
 
 void Replica::load(std::vector<Row> rows) {
     for (auto& row : rows) apply(std::move(row));
+    for (const auto [number, shard] : shards_) {
+        for (const auto& [key, row] : shard.rows) look_at_manifest(row);
+    }
 }
 
 const Row* Replica::find(const Key& key) const {
@@ -67,6 +70,7 @@ std::optional<Replica::Finished> Replica::on_persisted(PersistToken token, const
     staged_rows_ -= pending.rows.size();
     const ShardId shard = pending.rows.empty() ? ShardId{} : shard_of_name(pending.rows.front().repository);
     Finished finished{pending.waiter, status, pending.newest, {}, shard};
+    std::vector<Key> landed;
     for (auto& row : pending.rows) {
         const Key key{row.repository, row.key};
         const auto staged = staged_.find(key);
@@ -75,8 +79,10 @@ std::optional<Replica::Finished> Replica::on_persisted(PersistToken token, const
         if (const Row* known = find(key); known == nullptr || row.newer_than(*known)) {
             finished.shards.insert(shard_of_name(row.repository));
             apply(std::move(row));
+            landed.push_back(key);
         }
     }
+    look_for_severed(landed);
     return finished;
 }
 

@@ -100,8 +100,10 @@ class Replica {
     void drop_if(const std::function<bool(const Row&)>& over, Outbox& out);
 
     [[nodiscard]] std::vector<std::string> catalog(std::string_view after, std::size_t limit) const;
-    /// A live row of some repository here says that it has this blob or manifest.
-    [[nodiscard]] bool linked(const Digest& digest) const { return links_.contains(digest); }
+    /// A live row of some repository here says that it has this blob or manifest, or it is severed.
+    [[nodiscard]] bool linked(const Digest& digest) const;
+    /// Of manifests whose rows list their blobs. Forgets those that are so no more.
+    [[nodiscard]] std::vector<Severed> severed();
     [[nodiscard]] std::size_t rows() const { return rows_; }
     [[nodiscard]] std::size_t repositories() const { return live_.size(); }
 
@@ -119,6 +121,10 @@ class Replica {
     void apply(Row row);
     void forget(Shard& shard, std::map<Key, Row>::iterator it);
     void count_live(const Row& row, bool add);
+    // replica_severed.cc
+    /// These rows are durable: notes what they sever.
+    void look_for_severed(const std::vector<Key>& keys);
+    void look_at_manifest(const Row& row);
 
     ShardMap<Shard> shards_;
     std::map<Key, Row> staged_;
@@ -128,6 +134,7 @@ class Replica {
     std::size_t rows_ = 0;
     std::map<std::string, std::size_t, std::less<>> live_;  // repository -> live rows
     std::unordered_map<Digest, std::size_t> links_;         // blob or manifest -> live rows of it
+    std::map<std::pair<Digest, std::string>, Severed> severed_;  // by blob and repository
 };
 
 }  // namespace fastreg::repo

@@ -265,6 +265,8 @@ bool Repo::linked(const Digest& digest) const {
     return parts_->replica.linked(digest);
 }
 
+std::vector<Severed> Repo::severed() { return parts_->replica.severed(); }
+
 Bytes Repo::answers_for() const {
     Bytes bits(kShardCount / 8);
     for (std::uint32_t shard = 0; shard < kShardCount; ++shard) {

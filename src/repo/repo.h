@@ -79,6 +79,8 @@ class Repo {
     /// A row that this node has, as an owner or as one that was, says that some repository has this blob or manifest.
     /// False says nothing of repositories that others own.
     [[nodiscard]] bool linked(const Digest& digest) const;
+    /// By the rows here. Their blobs count as linked until somebody has written the links anew.
+    [[nodiscard]] std::vector<Severed> severed();
     /// A bit for each shard that this node owns and answers for: kShardCount / 8 bytes, least significant bit first.
     [[nodiscard]] Bytes answers_for() const;
 

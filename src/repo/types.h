@@ -12,6 +12,7 @@
 #include "base/hlc.h"
 #include "base/ids.h"
 #include "base/instant.h"
+#include "base/digest.h"
 #include "base/result.h"
 #include "base/shard_map.h"
 #include "wire/repo.h"
@@ -33,6 +34,19 @@ struct Change {
     /// whoever wrote the key meanwhile, or writes it now, wins. A delete gets one of half an hour ago where that is
     /// later: by its stamp it is kept for seven days.
     HlcTime replaces = 0;
+};
+
+/// Stands for the writer in the tombstone of a link that `replaces` one: it went with a manifest, and nobody has asked
+/// for that blob to be deleted.
+inline constexpr NodeId kReleased{{std::byte{}, std::byte{}, std::byte{}, std::byte{1}}};
+
+/// A manifest is there and names a blob whose link was released: by a delete that did not see this manifest, in the
+/// other part of a split mesh.
+struct Severed {
+    std::string repository;
+    Digest manifest;
+    Digest blob;
+    HlcTime released = 0;  // the stamp of the link's tombstone
 };
 
 /// One key, a tag with its manifest, or a range of keys.

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/mutant.h"
+#include "repo/values.h"
 
 namespace fastreg::repo {
 
@@ -57,6 +58,7 @@ void Writer::put(Instant now, Token token, std::string_view repository, std::vec
         if (change.replaces != 0) write.fixed.insert(change.key);
         Row row{write.repository, std::move(change.key), {}, stamp, mesh_.self, !change.value.has_value()};
         if (change.value) row.value = std::move(*change.value);
+        if (row.tombstone && change.replaces != 0 && row.key.starts_with(kBlobPrefix)) row.writer = kReleased;
         if (auto status = wire::check_row(row); !status) {
             refuse(std::move(status.error()));
             return;

@@ -252,4 +252,39 @@ TEST_CASE("one owner that knows of a link is away, one cannot be reached: the th
     survives(owner_with_the_link_is_not_heard);
 }
 
+TEST_CASE("an image keeps a layer that the other part of a split mesh has released with another image") {
+    // Seed 14587: that part did not see the image, its tombstone had the larger stamp, and the layer was collected.
+    Garbage story(1);
+    auto& mesh = story.mesh;
+    REQUIRE(story.begun);
+    REQUIRE(story.upload(story.pusher));
+    REQUIRE(story.put_manifest(story.pusher));
+    const auto layer_at = [&](std::size_t node) {
+        registry::GetBlob get;
+        get.name.repository = kStoryRepo;
+        get.digest = story.digest;
+        return story.ask(node, get);
+    };
+    mesh.network.split_off({story.owners.begin(), story.owners.end()});
+    mesh.world.run_for(180s);
+    story.text = manifest_of({{story.digest, story.layer.size()}}, 1'000);
+    story.manifest = digest_of(HashAlg::sha256, as_bytes(story.text));
+    REQUIRE(story.upload(story.pusher));
+    REQUIRE(story.put_manifest(story.pusher));
+    registry::DeleteManifest gone;
+    gone.name.repository = kStoryRepo;
+    gone.reference = story.manifest;
+    REQUIRE(story.ask(story.pusher, gone) == 202);
+    REQUIRE(layer_at(story.pusher) == 404);
+    mesh.network.split_off({});
+    mesh.world.run_for(120s + 3 * kGrace);
+    CHECK(on_some_disk(mesh.nodes, story.digest, story.layer.size()));
+    CHECK(layer_at(story.bystander) == 200);
+
+    // What somebody deletes by its name stays deleted, whichever manifest names it.
+    REQUIRE(story.unlink());
+    mesh.world.run_for(60s);
+    CHECK(layer_at(story.bystander) == 404);
+}
+
 }  // namespace fastreg::sim

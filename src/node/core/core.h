@@ -166,6 +166,9 @@ class Core final : private transfer::LocalBlobs {
     void load_rows();
     void act(repo::Action& action);
     void persist(repo::Persist& action);
+    /// Writes the links anew that manifests have lost in a split (repo::Severed); again while there are some.
+    void relink_soon();
+    void relink(const repo::Severed& severed);
     /// Until the disk has done it.
     void erase(const std::shared_ptr<const repo::Drop>& drop);
 
@@ -206,6 +209,8 @@ class Core final : private transfer::LocalBlobs {
     Instant judge_seeds_until_;  // a seed that refuses this node until then holds it back
     std::set<Endpoint> seeds_;   // of the configuration
     std::map<Endpoint, std::string> foreign_seeds_;  // those that refuse this node, and why
+    bool relink_due_ = false;
+    std::size_t relinks_ = 0;    // tried
     std::string foreign_peer_;   // why a peer of the last run refused this node, while it has met nobody
     bool held_back_ = false;     // such a seed was met before any member
     bool caught_up_ = false;     // every shard that it owned at one moment of this run was copied

@@ -59,6 +59,7 @@ void Core::start(const std::vector<Endpoint>& seeds) {
         if (!parts_.store.find(home.digest)) homes_.restore(home.digest, home.size);
     }
     homes_.on_start();
+    relink_soon();
     std::vector<Member> known;
     std::vector<Member> missed_long;  // to be dialled, and no more than that
     repo::Memory memory;

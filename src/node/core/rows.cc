@@ -1,6 +1,9 @@
 // Rows of repositories: questions and changes of the registry, and what the repo core wants kept or sent.
+#include <algorithm>
+
 #include "base/log.h"
 #include "node/core/core.h"
+#include "repo/values.h"
 #include "wire/repo.h"
 
 namespace fastreg::node {
@@ -8,6 +11,8 @@ namespace fastreg::node {
 namespace {
 
 constexpr Duration kEraseAgain = 60s;  // after an error of the disk
+constexpr Duration kRelinkAfter = 2s;  // the rest of a delete may still be on its way
+constexpr std::size_t kRelinksMax = 64;
 
 store::Row to_store(const repo::Row& row) {
     return {row.repository, row.key, row.value, row.hlc, row.writer, row.tombstone};
@@ -104,8 +109,43 @@ void Core::persist(repo::Persist& action) {
     parts_.store.persist_rows(std::move(rows), [this, token = action.token](Status status) {
         if (!status) log::error("rows.not_kept", {{"why", describe(status.error())}});
         parts_.repo.on_persisted(parts_.now(), token, status, parts_.repo_out);
+        relink_soon();
         drain();
     });
+}
+
+void Core::relink_soon() {
+    if (relink_due_ || parts_.repo.severed().empty()) return;
+    relink_due_ = true;
+    later(kRelinkAfter, [this] {
+        relink_due_ = false;
+        auto all = parts_.repo.severed();
+        // Those whose bytes nobody has must not keep the others out.
+        std::ranges::rotate(all, all.begin() + static_cast<std::ptrdiff_t>(relinks_ % (all.size() + 1)));
+        all.resize(std::min(all.size(), kRelinksMax));
+        relinks_ += all.size();
+        for (const auto& severed : all) relink(severed);
+        relink_soon();
+    });
+}
+
+/// This node may just not have heard yet that the manifest is deleted: a quorum is asked.
+void Core::relink(const repo::Severed& severed) {
+    const auto write = [this, severed](std::optional<std::uint64_t> size, const std::vector<directory::Holder>&) {
+        if (!size) return;
+        repo::BlobLinkValue link;
+        link.size = *size;
+        link.manifest = severed.manifest;
+        write_rows(severed.repository, {{repo::blob_key(severed.blob), link.encode(), severed.released}},
+                   [severed](const Status& written) {
+                       if (!written) return;
+                       log::info("blob.relinked", {{"repo", severed.repository}, {"digest", severed.blob.brief()}});
+                   });
+    };
+    read_rows(severed.repository, repo::Query::one(repo::manifest_key(severed.manifest)),
+              [this, blob = severed.blob, write](const Result<std::vector<repo::Row>>& rows, bool) {
+                  if (rows && !rows->empty()) holders(blob, write);
+              });
 }
 
 }  // namespace fastreg::node

@@ -1,0 +1,58 @@
+// Manifests that have lost the link of a blob to a delete that did not see them (repo/types.h, Severed).
+#include "repo/mesh.h"
+#include "repo/replica.h"
+#include "repo/values.h"
+
+namespace fastreg::repo {
+
+namespace {
+
+bool is_released(const Row* link) { return link != nullptr && link->tombstone && link->writer == kReleased; }
+
+}  // namespace
+
+void Replica::look_at_manifest(const Row& row) {
+    const auto manifest = row.tombstone || is_mirrored(row.repository) ? std::nullopt : manifest_of(row.key);
+    if (!manifest) return;
+    const auto value = ManifestValue::decode(row.value);
+    if (!value || !value->blobs) return;
+    for (const Digest& blob : *value->blobs) {
+        const Row* link = find({row.repository, blob_key(blob)});
+        if (is_released(link)) severed_[{blob, row.repository}] = {row.repository, *manifest, blob, link->hlc};
+    }
+}
+
+void Replica::look_for_severed(const std::vector<Key>& keys) {
+    std::set<std::string> all_of;  // repositories; the delete of a manifest has read all of their manifests, too
+    for (const Key& key : keys) {
+        const Row* row = find(key);
+        if (is_released(row) || (row->tombstone && !severed_.empty())) all_of.insert(key.first);
+        look_at_manifest(*row);
+    }
+    for (const std::string& repository : all_of) {
+        const auto& rows = shards_.find(shard_of_name(repository))->rows;
+        auto it = rows.lower_bound(Key{repository, kManifestPrefix});
+        for (; it != rows.end() && it->first.first == repository && it->first.second.starts_with(kManifestPrefix);
+             ++it) {
+            look_at_manifest(it->second);
+        }
+    }
+}
+
+std::vector<Severed> Replica::severed() {
+    std::erase_if(severed_, [this](const auto& entry) {
+        const Severed& one = entry.second;
+        const Row* manifest = find({one.repository, manifest_key(one.manifest)});
+        return manifest == nullptr || manifest->tombstone || !is_released(find({one.repository, blob_key(one.blob)}));
+    });
+    std::vector<Severed> all;
+    for (const auto& [key, one] : severed_) all.push_back(one);
+    return all;
+}
+
+bool Replica::linked(const Digest& digest) const {
+    const auto cut = severed_.lower_bound({digest, {}});
+    return links_.contains(digest) || (cut != severed_.end() && cut->first.first == digest);
+}
+
+}  // namespace fastreg::repo
