@@ -124,7 +124,8 @@ class Replica {
     // replica_severed.cc
     /// These rows are durable: notes what they sever.
     void look_for_severed(const std::vector<Key>& keys);
-    void look_at_manifest(const Row& row);
+    /// `only`: of its blobs these.
+    void look_at_manifest(const Row& row, const std::set<Digest>* only = nullptr);
 
     ShardMap<Shard> shards_;
     std::map<Key, Row> staged_;

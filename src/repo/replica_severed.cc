@@ -11,30 +11,37 @@ bool is_released(const Row* link) { return link != nullptr && link->tombstone &&
 
 }  // namespace
 
-void Replica::look_at_manifest(const Row& row) {
+void Replica::look_at_manifest(const Row& row, const std::set<Digest>* only) {
     const auto manifest = row.tombstone || is_mirrored(row.repository) ? std::nullopt : manifest_of(row.key);
     if (!manifest) return;
     const auto value = ManifestValue::decode(row.value);
     if (!value || !value->blobs) return;
     for (const Digest& blob : *value->blobs) {
+        if (only != nullptr && !only->contains(blob)) continue;
         const Row* link = find({row.repository, blob_key(blob)});
         if (is_released(link)) severed_[{blob, row.repository}] = {row.repository, *manifest, blob, link->hlc};
     }
 }
 
 void Replica::look_for_severed(const std::vector<Key>& keys) {
-    std::set<std::string> all_of;  // repositories; the delete of a manifest has read all of their manifests, too
+    std::map<std::string, std::set<Digest>> released;  // by repository
     for (const Key& key : keys) {
         const Row* row = find(key);
-        if (is_released(row) || (row->tombstone && !severed_.empty())) all_of.insert(key.first);
         look_at_manifest(*row);
+        if (const auto blob = blob_of(key.second); blob && is_released(row)) released[key.first].insert(*blob);
+        const auto gone = row->tombstone ? manifest_of(key.second) : std::nullopt;
+        if (!gone) continue;
+        for (const auto& [place, one] : severed_) {  // another manifest may need them, too
+            if (one.manifest == *gone && one.repository == key.first) released[key.first].insert(one.blob);
+        }
     }
-    for (const std::string& repository : all_of) {
+    // Once for a delete that releases something, which has read all these rows itself.
+    for (const auto& [repository, blobs] : released) {
         const auto& rows = shards_.find(shard_of_name(repository))->rows;
         auto it = rows.lower_bound(Key{repository, kManifestPrefix});
         for (; it != rows.end() && it->first.first == repository && it->first.second.starts_with(kManifestPrefix);
              ++it) {
-            look_at_manifest(it->second);
+            look_at_manifest(it->second, &blobs);
         }
     }
 }

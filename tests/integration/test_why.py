@@ -227,6 +227,9 @@ def test_an_image_and_its_parts():
 
 def test_what_was_deleted_says_when_and_through_whom():
     with Mesh(2, "--deletes", "allow") as mesh:
+        image, _ = mesh[1].push_manifest("team/old", "v1", [b"an old layer"])
+        equal(mesh[2].request("DELETE", f"/v2/team/old/manifests/{image}").status, 202, "an image")
+        why(mesh[1], f"team/old@{digest_of(b'an old layer')}").says("link_deleted", "with the last manifest")
         layer = b"a layer"
         mesh[1].push_manifest("team/app", "v1", [layer])
         mesh[1].push_manifest("team/app", "v2", [layer], config=b"{ }")

@@ -210,7 +210,7 @@ class Core final : private transfer::LocalBlobs {
     std::set<Endpoint> seeds_;   // of the configuration
     std::map<Endpoint, std::string> foreign_seeds_;  // those that refuse this node, and why
     bool relink_due_ = false;
-    std::size_t relinks_ = 0;    // tried
+    Recent<Digest, Instant> relinked_in_vain_{4096};
     std::string foreign_peer_;   // why a peer of the last run refused this node, while it has met nobody
     bool held_back_ = false;     // such a seed was met before any member
     bool caught_up_ = false;     // every shard that it owned at one moment of this run was copied

@@ -3,6 +3,7 @@
 
 #include "base/bytes.h"
 #include "node/why/parts.h"
+#include "repo/types.h"
 
 namespace fastreg::node {
 namespace {
@@ -81,6 +82,10 @@ void why_link(const ReferenceFacts& reference, Causes& causes) {
             .with("kind", std::string(manifest ? "manifest" : "blob"))
             .with("at_ms", row.wall_ms)
             .with("writer", row.writer.str());
+    } else if (row.there && row.writer == repo::kReleased) {
+        causes.problem(cause::kLinkDeleted, what + " went from " + reference.repository + " with the last manifest "
+                                                "that named it: it is answered 404 by that name.",
+                       "Push it again; `manifest.deleted` in the logs names the client.");
     } else if (row.there) {
         causes.problem(cause::kLinkDeleted, what + " was deleted from " + reference.repository + " on " +
                                                 written(row, reference) + ": it is answered 404 by that name.",
