@@ -463,7 +463,8 @@ Status Store::Impl::reconcile_partials(std::vector<CachedPartial> cached) {
         const auto path = shared->layout.partials() + "/" + entry.name;
         const auto digest = Layout::parse_partial(entry.name);
         const auto row = digest ? rows.find(*digest) : rows.end();
-        if (row != rows.end() && !catalog.find(*digest)) {
+        // One that was dropped to make room is back after a loss of power, beside what took the room.
+        if (row != rows.end() && !catalog.find(*digest) && room_for(row->second.size)) {
             partial_bytes_ += row->second.size;
             slots.emplace(*digest, Slot{std::move(row->second), nullptr, false, {0}});
             rows.erase(row);

@@ -501,6 +501,20 @@ TEST_CASE("a chunk that lands while a part is revoked is told as not kept") {
     CHECK(kept->map().full());
 }
 
+TEST_CASE("partial blobs that a start finds are kept as far as they fit") {
+    // Seed 6303: one that had gone to make room was back after a loss of power, and the store over its max-bytes.
+    const auto blob = make_blob(8 * kChunk, 20);
+    const auto other = make_blob(8 * kChunk, 21);
+    Rig rig;
+    for (const auto* one : {&blob, &other}) (void)rig.filled(*one, 3);
+    rig.close();
+    auto options = test_options();
+    options.max_bytes = 12 * kChunk;
+    rig.open(options);
+    CHECK(rig.store->partials().size() == 1);
+    CHECK(rig.store->totals().used_bytes() <= options.max_bytes);
+}
+
 TEST_CASE("a partial blob that nobody fills is closed, and goes in the end") {
     // Each failed pull held a descriptor and its room for as long as the node ran.
     const auto blob = make_blob(8 * kChunk, 20);
