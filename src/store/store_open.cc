@@ -119,12 +119,12 @@ Status Store::Impl::open_meta() {
     // what it left looks like the database of a new node.
     const bool cut_off = shared->fs.stat(shared->layout.meta_restored()).has_value();
     auto status = cut_off ? fail(Errc::corrupt, "an earlier start was stopped while it restored it") : load_meta();
-    // SQLite takes no file, or an empty one, for a new database. node_id is written after the first commit.
+    // SQLite makes a new database of a missing or empty file. node_id is written only after the first commit.
     const auto ran_before = [&] {
         return shared->fs.stat(shared->layout.node_id()) || shared->fs.stat(shared->layout.meta_backup());
     };
     if (status && identity.boot_epoch == 1 && ran_before()) {
-        // The new one goes, and takes the place of no meta.db.bad.
+        // Else the restore would rename the new, empty one over a meta.db.bad that somebody has kept.
         shared->meta.reset();
         FR_TRY(shared->fs.unlink(shared->layout.meta_db()));
         status = fail(Errc::corrupt, "it is gone or empty");

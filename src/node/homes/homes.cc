@@ -299,7 +299,7 @@ void Homes::on_wanted(const Digest& digest, bool few) {
 
 void Homes::on_message(NodeId from, const wire::NodeMessage& message) {
     if (const auto* ask = std::get_if<wire::HomeRequest>(&message)) {
-        // A touch gives no copy up on this node's word: what is still here is handed off before it leaves.
+        // Who leaves still answers touches: they count no replica, and what is here is handed off before it goes.
         const auto info = parts_.store.find(ask->digest);
         const bool is_touch = ask->request >> 63U != 0;
         if (leaving_ && !(is_touch && info && info->home && info->verified)) {
