@@ -1,0 +1,1 @@
+"""The parts of tools/check, which is the entry; suites.py says what is run."""

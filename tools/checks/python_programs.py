@@ -1,0 +1,68 @@
+"""Runs the Python tests of a folder, and counts what they printed."""
+import concurrent.futures
+import glob
+import os
+import re
+import sys
+import time
+
+from . import tree
+from .runner import OutOfTime
+
+
+def python_tests(runner, tally, folder, env=None, at_once=1):
+    """Every tests/<folder>/test_*.py, a program that ends with 'N passed, N failed'; `at_once` of them at a time. `env`
+    may be a function of the path."""
+    files = sorted(glob.glob(f"{tree.ROOT}/tests/{folder}/test_*.py"))
+    if not files:
+        tally.bad(f"tests/{folder} holds no test")
+
+    def run(path):
+        start = time.monotonic()
+        try:
+            return *runner.run([sys.executable, path], env(path) if callable(env) else env), time.monotonic() - start
+        except OutOfTime as late:
+            return late
+
+    late = None
+    with concurrent.futures.ThreadPoolExecutor(at_once) as pool:
+        for path, answer in zip(files, pool.map(run, files)):
+            if isinstance(answer, OutOfTime):
+                late = answer
+            else:
+                count_python(tally, os.path.relpath(path, tree.ROOT), *answer)
+    if late:
+        raise late
+
+
+def failures(output):
+    """[(case, the exception that ended it)] of what a python test printed: a log may keep the closing lines alone."""
+    found, last = [], ""
+    for line in output.splitlines():
+        if end := re.match(r"FAILED ([^(]+)", line):
+            found.append((end[1].strip(), last))
+            last = ""
+        elif re.match(r"\s*[\w.]*(Failure|Error|Expired|Exception)\b.*:", line):
+            last = line.strip()
+    return found
+
+
+def count_python(tally, name, code, output, took):
+    found = re.findall(r"^(\d+) passed, (\d+) failed$", output, re.M)
+    for reason in re.findall(r"^SKIPPED (.*)$", output, re.M):
+        tally.skipped.append(f"{name}: {reason}")
+    if not found:
+        tally.bad(f"{name}: no closing line (exit {code})")
+        return
+    passed, failed = int(found[-1][0]), int(found[-1][1])
+    print(f"   {name}: {passed} passed, {failed} failed in {took:.0f} s", flush=True)
+    tally.ok(passed)
+    cases = [(float(took), case) for case, took in re.findall(r"^(?:\w+: )?ok\s+(\S+) \(([\d.]+) s\)", output, re.M)]
+    if slow := [f"{case} {took:.0f} s" for took, case in sorted(cases, reverse=True)[:3] if took >= 30]:
+        print(f"      the longest: {', '.join(slow)}", flush=True)
+    for case, before in failures(output) or [("?", "")] * failed:
+        tally.bad(f"{name} {case}" + (f": {before:.300}" if before else ""))
+    if passed + failed == 0:
+        tally.bad(f"{name}: ran no test (exit {code})")
+    elif code != 0 and failed == 0:
+        tally.bad(f"{name}: exit {code}")
