@@ -17,6 +17,16 @@ constexpr std::size_t kStagedRowsMax = 100'000;  // on their way to a slow disk
 /// than after what others give up who does not answer.
 constexpr Duration kStoodStill = kDeadOwnerGrace / 2;
 
+/// A write needs two owners of three, so a node writes no tag whose clock is off the median of theirs: by this rule
+/// when it is behind, by Hlc::observe() when it is ahead.
+Status check_not_behind(std::uint64_t own_ms, std::uint64_t writers_ms) {
+    if (writers_ms + kHlcMaxAheadMs >= own_ms) return {};
+    return fail(Errc::out_of_range, "the writer is " + std::to_string((own_ms - writers_ms) / 1000) +
+                                        " s behind its clock: " + std::to_string(writers_ms) + " ms against " +
+                                        std::to_string(own_ms) +
+                                        " ms since 1970; set the wrong clock right (NTP) and try again");
+}
+
 }  // namespace
 
 struct Repo::Parts {
@@ -25,7 +35,6 @@ struct Repo::Parts {
           sync(mesh, replica),
           writer(mesh, replica, sync),
           reader(mesh, replica, sync) {}
-
 
     void note_time(Instant now, std::uint64_t wall_ms, Outbox& out) {
         const Instant before = mesh.told_at;
@@ -66,6 +75,10 @@ struct Repo::Parts {
                 ++refused;
                 return answer(Answer::refused, 0, status.error().what);
             }
+        }
+        if (const auto near = put.wall_ms == 0 ? Status{} : check_not_behind(mesh.wall_ms, put.wall_ms); !near) {
+            ++refused;
+            return answer(Answer::refused, 0, near.error().what);
         }
         if (replica.staged() + put.rows.size() > kStagedRowsMax) {
             return answer(Answer::refused, 0, "its disk is too slow, writes are queued up");

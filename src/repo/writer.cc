@@ -23,6 +23,12 @@ HlcTime stamp_of(const Change& change, HlcTime now, const Options& options) {
     return std::max<HlcTime>(next, (now_ms - std::min(now_ms, back)) << 16U);
 }
 
+/// Of two writes of a tag the larger stamp wins, so its writer must have the time of the others. What a mirrored
+/// registry says of its tags can be asked again.
+bool needs_right_clock(const std::vector<Row>& rows) {
+    return std::ranges::any_of(rows, [](const Row& row) { return tag_of(row.key) && !is_mirrored(row.repository); });
+}
+
 }  // namespace
 
 void Writer::put(Instant now, Token token, std::string_view repository, std::vector<Change> changes,
@@ -84,10 +90,11 @@ void Writer::send_all(Instant now, std::uint64_t id, Write& write, Outbox& out) 
             request = mesh_.new_request();
             requests_.emplace(request, Part{id, part});
         }
+        const std::uint64_t wall_ms = needs_right_clock(write.parts[part]) ? mesh_.wall_ms : 0;
         for (const auto& owner : mesh_.owners_of(write.shard, write.views)) {
             if (settled(owner, write, part)) continue;
             if (owner != mesh_.self && mesh_.table.reachable(owner)) {
-                out.emplace_back(Send{owner, wire::RepoPut{request, write.parts[part]}});
+                out.emplace_back(Send{owner, wire::RepoPut{request, write.parts[part], wall_ms}});
             }
         }
     }

@@ -65,6 +65,7 @@ struct RepoWriter {
     void operator()(const RepoPut& m) {
         type = kPut;
         write_rows(map, 1, m.rows);
+        if (m.wall_ms != 0) map.put(2, m.wall_ms);
     }
     void operator()(const RepoPutAck& m) {
         type = kPutAck;
@@ -124,7 +125,7 @@ Bytes read_bits(MapReader& in, int key) {
 
 RepoMessage read_message(std::uint8_t type, MapReader& in) {
     switch (type) {
-        case kPut: return RepoPut{0, read_rows(in, 1)};
+        case kPut: return RepoPut{0, read_rows(in, 1), in.number(2, 0, kRepoClockMaxMs)};
         case kPutAck:
             return RepoPutAck{0, static_cast<RepoPutAck::Answer>(in.number(1, 0, 2)), in.number(2),
                               std::string(in.text(3, kAckTextMax)), read_owners(in, 4), in.boolean(5)};

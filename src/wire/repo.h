@@ -50,6 +50,7 @@ struct Row {
 struct RepoPut {
     RequestId request = 0;  // 0: a repair, not answered
     std::vector<Row> rows;
+    std::uint64_t wall_ms = 0;  // the writer's clock, where it is to be compared with the owner's; 0: it is not
     bool operator==(const RepoPut&) const = default;
 };
 

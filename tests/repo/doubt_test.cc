@@ -20,6 +20,7 @@ TEST_CASE("a row of a writer whose clock is behind is not taken for older than t
         const auto [first, second, third] = std::tuple(days.owners[0], days.owners[1], days.owners[2]);
         const auto writer = 6 - first - second - third;
         net.at(writer).skew_ms = -20LL * 60 * 1000;
+        net.at(writer).tells_clock = false;
         days.write_without(third, writer);
         days.goes(first);
         days.goes(second);

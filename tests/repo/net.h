@@ -26,6 +26,7 @@ struct DiskAndAnswers {
     Instant written_at;
     std::vector<Member> known;  // the same
     std::int64_t skew_ms = 0;
+    bool tells_clock = true;  // with its writes; the version before does not
     bool disk_fails = false;
     std::map<Token, Status> puts;
     std::map<Token, GetDone> gets;
@@ -141,6 +142,7 @@ class Net : public fastreg::test::VirtualNet<Repo, DiskAndAnswers, Action> {
         auto& node = nodes.at(from);
         if (auto* send = std::get_if<Send>(&action)) {
             if (std::holds_alternative<wire::RepoPage>(send->message)) ++pages;
+            if (auto* put = std::get_if<wire::RepoPut>(&send->message); put && !node.tells_clock) put->wall_ms = 0;
             post(from, send->to, wire::encode(send->message));
         } else if (auto* persist = std::get_if<Persist>(&action)) {
             auto& last = disk_last_[from];

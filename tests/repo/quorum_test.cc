@@ -348,10 +348,37 @@ TEST_CASE("what a node with a clock far behind was acknowledged is seen") {
         for (const bool owns : {true, false}) {
             const auto late = owns ? owner(net, "app", 5, 1) : outsider(net, "app");
             net.at(late).skew_ms = skew;
-            REQUIRE(net.put((late + 1) % 5, "app", {set("t/v", "first")}).has_value());
-            REQUIRE(net.put(late, "app", {set("t/v", "second")}).has_value());
-            for (std::uint64_t n = 0; n < 5; ++n) CHECK(net.value(n, "app", "t/v") == "second");
+            REQUIRE(net.put((late + 1) % 5, "app", {set("b/v", "first")}).has_value());
+            REQUIRE(net.put(late, "app", {set("b/v", "second")}).has_value());
+            for (std::uint64_t n = 0; n < 5; ++n) CHECK(net.value(n, "app", "b/v") == "second");
             net.at(late).skew_ms = 0;
+        }
+    }
+}
+
+TEST_CASE("a node whose clock is off the others' writes no tag, and the others write as before") {
+    // Its tag would lose against an older one of the other part of a split, its tombstone be dropped too soon.
+    for (const std::int64_t skew : {-11'000, -3'600'000, 20'000}) {
+        for (const bool owns : {true, false}) {
+            CAPTURE(skew);
+            CAPTURE(owns);
+            Net net(8);
+            for (std::uint64_t n = 0; n < 5; ++n) net.start(n);
+            net.run_for(1s);
+            const auto wrong = owns ? owner(net, "app", 5, 1) : outsider(net, "app");
+            net.at(wrong).skew_ms = skew;
+            REQUIRE(net.put((wrong + 1) % 5, "app", {set("t/v", "right")}).has_value());
+            for (const auto& change : {set("t/v", "wrong"), gone("t/v")}) {
+                const auto status = net.put(wrong, "app", {change});
+                REQUIRE_FALSE(status.has_value());
+                CHECK(status.error().what.find(skew < 0 ? "s behind its clock" : "s ahead of its clock") !=
+                      std::string::npos);
+            }
+            for (std::uint64_t n = 0; n < 5; ++n) CHECK(net.value(n, "app", "t/v") == "right");
+            if (skew < 0) CHECK(net.put(wrong, "docker.io/app", {set("t/v", "mirrored")}).has_value());
+            net.at(wrong).skew_ms = 0;
+            REQUIRE(net.put(wrong, "app", {set("t/v", "put right")}).has_value());
+            for (std::uint64_t n = 0; n < 5; ++n) CHECK(net.value(n, "app", "t/v") == "put right");
         }
     }
 }

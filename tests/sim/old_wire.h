@@ -24,7 +24,9 @@ namespace fastreg::sim {
     if (frame.type < 0x30 || frame.type > 0x3f) return frame;
     auto message = wire::decode_repo(frame);
     if (!message) return frame;
-    if (auto* ack = std::get_if<wire::RepoPutAck>(&*message)) {
+    if (auto* put = std::get_if<wire::RepoPut>(&*message)) {
+        put->wall_ms = 0;
+    } else if (auto* ack = std::get_if<wire::RepoPutAck>(&*message)) {
         ack->owners.clear();
         ack->unready = false;
     } else if (auto* reply = std::get_if<wire::RepoGetReply>(&*message)) {

@@ -28,6 +28,7 @@ TEST_CASE("every repository message survives the wire") {
     gone.tombstone = true;
     const std::vector<RepoMessage> messages{
         RepoPut{7, {row("t/a", "x"), gone}},
+        RepoPut{7, {row("t/a", "x")}, 1'700'000'000'000},
         RepoPutAck{7, RepoPutAck::Answer::refused, 99, "clocks apart"},
         RepoPutAck{7, RepoPutAck::Answer::stored, 0, "", {row_writer(1), row_writer(2), row_writer(3)}, true},
         RepoGet{8, "library/alpine", true, "t/", "t/a", 100},

@@ -273,8 +273,8 @@ Finding judge_peer_clocks(std::span<const PeerClock> peers) {
     }
     found.verdict = off < static_cast<std::int64_t>(kHlcMaxAheadMs) ? Verdict::warn : Verdict::fail;
     found.seen = worst->name + " is " + std::to_string(off / 1000) + " s " + (worst->ahead_ms > 0 ? "ahead" : "behind");
-    found.advice = std::string(kNtp) + " on both; rows from a clock " + std::to_string(kHlcMaxAheadMs / 1000) +
-                   " s ahead are refused";
+    found.advice = std::string(kNtp) + " on both; a node that is " + std::to_string(kHlcMaxAheadMs / 1000) +
+                   " s off the others takes no pushes of tags";
     return found;
 }
 
