@@ -2,7 +2,7 @@
 node_core_lib = static_library(
   'fr_node_core',
   'core/blobs.cc', 'core/core.cc', 'core/inbound.cc', 'core/members.cc', 'core/meters.cc', 'core/peer_records.cc',
-  'core/rows.cc', 'core/trail.cc',
+  'core/relink.cc', 'core/rows.cc', 'core/trail.cc',
   'downloads/downloads.cc', 'downloads/files.cc', 'downloads/first_hand.cc', 'downloads/outside_fetch.cc',
   'downloads/passage.cc', 'downloads/passing.cc', 'downloads/readers.cc', 'downloads/shared_rates.cc',
   'downloads/slow_members.cc',

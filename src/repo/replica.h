@@ -102,7 +102,7 @@ class Replica {
     [[nodiscard]] std::vector<std::string> catalog(std::string_view after, std::size_t limit) const;
     /// A live row of some repository here says that it has this blob or manifest, or it is severed.
     [[nodiscard]] bool linked(const Digest& digest) const;
-    /// Of manifests whose rows list their blobs. Forgets those that are so no more.
+    /// Of manifests whose rows list or mark their blobs. Forgets those that are so no more.
     [[nodiscard]] std::vector<Severed> severed();
     [[nodiscard]] std::size_t rows() const { return rows_; }
     [[nodiscard]] std::size_t repositories() const { return live_.size(); }
@@ -124,6 +124,8 @@ class Replica {
     // replica_severed.cc
     /// These rows are durable: notes what they sever.
     void look_for_severed(const std::vector<Key>& keys);
+    /// The blobs with a link here, live or not, that ManifestValue::marks stand for. The repository has a row.
+    [[nodiscard]] std::vector<Digest> marked_by(const std::string& repository, std::string_view marks) const;
     /// `only`: of its blobs these.
     void look_at_manifest(const Row& row, const std::set<Digest>* only = nullptr);
 

@@ -11,11 +11,28 @@ bool is_released(const Row* link) { return link != nullptr && link->tombstone &&
 
 }  // namespace
 
+std::vector<Digest> Replica::marked_by(const std::string& repository, std::string_view marks) const {
+    std::vector<Digest> blobs;
+    const auto& rows = shards_.find(shard_of_name(repository))->rows;
+    for (; !marks.empty(); marks.remove_prefix(ManifestValue::kMarkSize)) {
+        for (const HashAlg alg : {HashAlg::sha256, HashAlg::sha512}) {
+            std::string start(kBlobPrefix);
+            start.append(name_of(alg)).append(":").append(marks.substr(0, ManifestValue::kMarkSize));
+            auto it = rows.lower_bound(Key{repository, start});
+            for (; it != rows.end() && it->first.first == repository && it->first.second.starts_with(start); ++it) {
+                if (const auto blob = blob_of(it->first.second)) blobs.push_back(*blob);
+            }
+        }
+    }
+    return blobs;
+}
+
 void Replica::look_at_manifest(const Row& row, const std::set<Digest>* only) {
     const auto manifest = row.tombstone || is_mirrored(row.repository) ? std::nullopt : manifest_of(row.key);
     if (!manifest) return;
-    const auto value = ManifestValue::decode(row.value);
-    if (!value || !value->blobs) return;
+    auto value = ManifestValue::decode(row.value);
+    if (!value) return;
+    if (!value->blobs) value->blobs = marked_by(row.repository, value->marks);
     for (const Digest& blob : *value->blobs) {
         if (only != nullptr && !only->contains(blob)) continue;
         const Row* link = find({row.repository, blob_key(blob)});

@@ -72,8 +72,16 @@ std::optional<std::string> manifest_key_of(const wire::Row& row) {
     return manifest_key(value->manifest);
 }
 
+void ManifestValue::name_blobs(std::vector<Digest> all) {
+    if (all.size() <= kPartsMax) {
+        blobs = std::move(all);
+    } else if (all.size() <= kMarksMax) {
+        for (const Digest& blob : all) marks += blob.hex().substr(0, kMarkSize);
+    }
+}
+
 Bytes ManifestValue::encode() const {
-    const auto write = [&](bool with_annotations) {
+    const auto write = [&](bool with_annotations, bool with_marks) {
         wire::MapWriter map;
         map.put(1, cut(media_type)).put(2, size);
         if (subject) map.put(3, *subject);
@@ -82,10 +90,12 @@ Bytes ManifestValue::encode() const {
         if (blobs && blobs->size() <= kPartsMax) {
             map.put_list(6, *blobs, [](wire::MapWriter& item, const Digest& blob) { item.put(1, blob); });
         }
+        if (with_marks && !marks.empty()) map.put(7, std::string_view(marks));
         return map.finish();
     };
-    auto bytes = write(true);
-    if (bytes.size() > wire::kRowValueMax) bytes = write(false);
+    auto bytes = write(true, true);
+    if (bytes.size() > wire::kRowValueMax && subject) bytes = write(true, false);
+    if (bytes.size() > wire::kRowValueMax) bytes = write(false, true);
     return bytes;
 }
 
@@ -104,6 +114,8 @@ Result<ManifestValue> ManifestValue::decode(ByteView bytes) {
             value.blobs->push_back(item.digest(1));
         });
     }
+    value.marks = in.text(7, kMarksMax * kMarkSize);
+    if (value.marks.size() % kMarkSize != 0) in.reject("has a part of a mark");
     FR_TRY(in.status());
     return value;
 }

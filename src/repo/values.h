@@ -64,6 +64,13 @@ struct ManifestValue {
     /// they are more than kPartsMax.
     std::optional<std::vector<Digest>> blobs = std::nullopt;
     static constexpr std::size_t kPartsMax = 48;
+    /// Instead, of up to kMarksMax blobs: the first kMarkSize hex digits of each, one after the other. That is enough
+    /// to find their links. Left out where a referrer needs the room for its annotations.
+    std::string marks = {};
+    static constexpr std::size_t kMarksMax = 300;
+    static constexpr std::size_t kMarkSize = 10;
+    /// Sets `blobs` or `marks`, whichever has room for these.
+    void name_blobs(std::vector<Digest> all);
     bool operator==(const ManifestValue&) const = default;
     [[nodiscard]] Bytes encode() const;
     [[nodiscard]] static Result<ManifestValue> decode(ByteView bytes);

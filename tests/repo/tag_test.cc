@@ -144,3 +144,31 @@ TEST_CASE("an owner that answers a tag's question with other rows is not believe
     REQUIRE(out.size() == 1);
     CHECK(std::get<GetDone>(out.front()).rows.value() == std::vector<Row>{right, tag});
 }
+
+TEST_CASE("a manifest of many blobs is known to have lost a link, too") {
+    // Its row had no room for their digests, and after a split the layer was collected.
+    const auto numbered = [](std::size_t n) {
+        return digest_of(n % 2 == 0 ? HashAlg::sha256 : HashAlg::sha512, as_bytes(std::to_string(n)));
+    };
+    for (const std::size_t count : {ManifestValue::kPartsMax, ManifestValue::kPartsMax + 1, ManifestValue::kMarksMax}) {
+        CAPTURE(count);
+        Three net(1);
+        std::vector<Digest> blobs;
+        for (std::size_t n = 0; n < count; ++n) blobs.push_back(numbered(n));
+        ManifestValue value;
+        value.media_type = value.artifact_type = std::string(255, 'x');
+        value.annotations = std::string(2'000, 'x');
+        value.name_blobs(blobs);
+        const auto release = [&](std::size_t n) {
+            REQUIRE(net.put(0, "app", {{blob_key(numbered(n)), std::nullopt, 1}}).has_value());
+        };
+        release(0);
+        REQUIRE(net.put(0, "app", {{manifest_key(manifest("large")), value.encode()}}).has_value());
+        release(1);
+        release(count);
+        net.run_for(1s);
+        std::set<Digest> severed;
+        for (const auto& one : net.at(1).core->severed()) severed.insert(one.blob);
+        CHECK(severed == std::set{numbered(0), numbered(1)});
+    }
+}

@@ -287,4 +287,55 @@ TEST_CASE("an image keeps a layer that the other part of a split mesh has releas
     CHECK(layer_at(story.bystander) == 404);
 }
 
+TEST_CASE("a link that is written anew while its manifest is deleted is taken back") {
+    // The delete sees no link to release, and nobody looks at that one again: the layer would stay for ever.
+    Garbage story(1);
+    auto& mesh = story.mesh;
+    REQUIRE(story.begun);
+    REQUIRE(story.upload(story.pusher));
+    REQUIRE(story.put_manifest(story.pusher));
+    auto& core = mesh.nodes[story.pusher]->core();
+    const std::string key = repo::blob_key(story.digest);
+    const auto link_row = [&] {
+        repo::Row found;
+        core.read_rows(kStoryRepo, repo::Query::one_even_deleted(key),
+                       [&](const Result<std::vector<repo::Row>>& rows, bool) {
+                           if (rows && !rows->empty()) found = rows->front();
+                       });
+        mesh.world.run_for(500ms);
+        REQUIRE(found.key == key);
+        return found;
+    };
+    // What a delete in the other part of a split mesh leaves of the link.
+    mesh.world.run_for(1s);
+    const HlcTime linked = link_row().hlc;
+    core.write_rows(kStoryRepo, {{key, std::nullopt, linked}}, [](const Status&) {});
+    mesh.world.run_for(200ms);
+    const repo::Row released = link_row();
+    REQUIRE(released.tombstone);
+
+    // The owners find that the manifest is there. What they write then arrives when it is sent again, after the delete.
+    bool relinks = false;
+    mesh.network.watch.hears = [&](std::size_t, const wire::Frame& frame, const std::function<void()>& hear) {
+        const auto message = wire::decode_repo(frame);
+        const auto* put = message ? std::get_if<wire::RepoPut>(&*message) : nullptr;
+        const auto is_link = [&](const repo::Row& row) { return row.key == key && !row.tombstone; };
+        if (put == nullptr || std::ranges::none_of(put->rows, is_link)) return hear();
+        relinks = true;
+    };
+    for (int step = 0; step < 1'000 && !relinks; ++step) mesh.world.run_for(10ms);
+    REQUIRE(relinks);
+    registry::DeleteManifest gone;
+    gone.name.repository = kStoryRepo;
+    gone.reference = story.manifest;
+    REQUIRE(story.ask(story.pusher, gone) == 202);
+    mesh.network.watch.hears = nullptr;
+    mesh.world.run_for(3 * kGrace);
+    const repo::Row at_last = link_row();
+    CHECK(at_last.hlc > released.hlc);  // it did arrive
+    CHECK(at_last.tombstone);
+    CHECK_FALSE(on_some_disk(mesh.nodes, story.digest, story.layer.size()));
+    CHECK_FALSE(mesh.world.failure());
+}
+
 }  // namespace fastreg::sim

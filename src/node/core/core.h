@@ -166,11 +166,17 @@ class Core final : private transfer::LocalBlobs {
     void load_rows();
     void act(repo::Action& action);
     void persist(repo::Persist& action);
-    /// Writes the links anew that manifests have lost in a split (repo::Severed); again while there are some.
-    void relink_soon();
-    void relink(const repo::Severed& severed);
     /// Until the disk has done it.
     void erase(const std::shared_ptr<const repo::Drop>& drop);
+
+    // core/relink.cc
+    /// Again while there are some.
+    void relink_soon();
+    void relink(const repo::Severed& severed);
+    void write_link(const repo::Severed& severed, std::uint64_t size);
+    void take_link_back_if_needless(const repo::Severed& severed);
+    /// Of a quorum; `then` is not called when there is none.
+    void ask_for_manifest(const repo::Severed& severed, std::function<void(bool there)> then);
 
     // core/blobs.cc
     void act(directory::Action& action);

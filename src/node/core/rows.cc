@@ -1,7 +1,6 @@
 // Rows of repositories: questions and changes of the registry, and what the repo core wants kept or sent.
 #include "base/log.h"
 #include "node/core/core.h"
-#include "repo/values.h"
 #include "wire/repo.h"
 
 namespace fastreg::node {
@@ -9,9 +8,6 @@ namespace fastreg::node {
 namespace {
 
 constexpr Duration kEraseAgain = 60s;  // after an error of the disk
-constexpr Duration kRelinkAfter = 2s;  // the rest of a delete may still be on its way
-constexpr Duration kRelinkAgain = 60s;  // of a blob that nobody had
-constexpr std::size_t kRelinksMax = 64;
 
 store::Row to_store(const repo::Row& row) {
     return {row.repository, row.key, row.value, row.hlc, row.writer, row.tombstone};
@@ -110,50 +106,6 @@ void Core::persist(repo::Persist& action) {
         parts_.repo.on_persisted(parts_.now(), token, status, parts_.repo_out);
         relink_soon();
         drain();
-    });
-}
-
-void Core::relink_soon() {
-    if (relink_due_ || parts_.repo.severed().empty()) return;
-    relink_due_ = true;
-    later(kRelinkAfter, [this] {
-        relink_due_ = false;
-        std::size_t begun = 0;
-        for (const auto& severed : parts_.repo.severed()) {
-            const Instant* in_vain = relinked_in_vain_.find(severed.blob);
-            if (in_vain != nullptr && parts_.now() < *in_vain + kRelinkAgain) continue;
-            if (++begun > kRelinksMax) break;
-            relink(severed);
-        }
-        relink_soon();
-    });
-}
-
-/// This node may just not have heard that the manifest is deleted, and it may be deleted meanwhile by somebody who sees
-/// no link to release: a quorum is asked before and after.
-void Core::relink(const repo::Severed& severed) {
-    const auto if_manifest = [this, severed](bool there, std::function<void()> then) {
-        read_rows(severed.repository, repo::Query::one(repo::manifest_key(severed.manifest)),
-                  [there, then = std::move(then)](const Result<std::vector<repo::Row>>& rows, bool) {
-                      if (rows && rows->empty() != there) then();
-                  });
-    };
-    const std::string key = repo::blob_key(severed.blob);
-    const auto written = [=, this](const Status& status) {
-        if (!status) return;
-        log::info("blob.relinked", {{"repo", severed.repository}, {"digest", severed.blob.brief()}});
-        if_manifest(false, [=, this] {
-            write_rows(severed.repository, {{key, std::nullopt, severed.released + 1}}, [](const Status&) {});
-        });
-    };
-    if_manifest(true, [=, this] {
-        holders(severed.blob, [=, this](std::optional<std::uint64_t> size, const std::vector<directory::Holder>&) {
-            if (!size) return relinked_in_vain_.put(severed.blob, parts_.now());
-            repo::BlobLinkValue link;
-            link.size = *size;
-            link.manifest = severed.manifest;
-            write_rows(severed.repository, {{key, link.encode(), severed.released}}, written);
-        });
     });
 }
 

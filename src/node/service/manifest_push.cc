@@ -208,10 +208,9 @@ void ManifestPush::write_links(std::vector<repo::Change> links) {
     if (manifest_.subject) value.subject = manifest_.subject->digest;
     value.artifact_type = manifest_.artifact_type;
     value.annotations = r::annotations_json(manifest_.annotations);
-    if (links_.size() <= repo::ManifestValue::kPartsMax) {
-        value.blobs.emplace();
-        for (const auto& [blob, link] : links_) value.blobs->push_back(blob);
-    }
+    std::vector<Digest> blobs;
+    for (const auto& [blob, link] : links_) blobs.push_back(blob);
+    value.name_blobs(std::move(blobs));
     links.push_back({repo::manifest_key(digest_), value.encode()});
     // Before the tags: who reads a tag finds its manifest on every quorum.
     write(std::move(links), [self = shared_from_this()] { self->take_turn(); });
