@@ -105,7 +105,9 @@ Status Node::open_store() {
     executor_ = std::make_unique<store::ThreadedExecutor>(
         config_.disk_threads_for(processor_count()),
         [this](std::function<void()> job) { loop_.post(std::move(job)); });
+    spend_reserve_if_full(config_.data_dir);
     FR_TRY_ASSIGN(store_, store::Store::open(*fs_, *executor_, store_options(disk)));
+    lay_reserve(config_.data_dir);
     return {};
 }
 

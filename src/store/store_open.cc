@@ -231,7 +231,7 @@ Status Store::Impl::open_cache(std::vector<CachedBlob>& blobs,
         return {};
     };
     const auto status = load();
-    if (status || !is_damage(status.error())) return status;
+    if (status || !(is_damage(status.error()) || status.error().code == Errc::io)) return status;  // a bad sector, too
     log::warn("store.cache_rebuilt", {{"error", describe(status.error())}});
     shared->cache.reset();
     FR_TRY(fs.rename(path, path + ".bad"));

@@ -25,7 +25,7 @@ START_SECONDS, READY_SECONDS = 5, 10  # until the ports are open; until /readyz 
 DESCRIPTORS_MORE = 16  # links and read-ahead that a node may have open at rest beyond what it began with
 # What a data directory may hold; see "Files" of docs/OPERATIONS.md.
 FILES = {"blobs", "partial", "meta.db", "meta.db-wal", "meta.db-shm", "meta.db.bak", "cache.db", "cache.db-wal",
-         "cache.db-shm", "node_id", "cluster.key", "admin.sock", "ready.json", "lock", "running"}
+         "cache.db-shm", "node_id", "cluster.key", "admin.sock", "ready.json", "lock", "running", "reserve"}
 WORKING_FILES = ("upload-", "small-", "aside-")
 
 

@@ -471,6 +471,7 @@ def test_a_full_disk_at_the_start():
             refused(["--data-dir", os.path.join(path, "a", "b")], ["free some space", "--data-dir"])
             os.unlink(fill)
             flags = grown(path)
+            os.unlink(os.path.join(path, "reserve"))
             fill_up()
             refused(flags, words)
             os.unlink(fill)

@@ -169,15 +169,16 @@ def test_a_small_file_system_fills_up():
             check(node.process.poll() is None, f"it goes on: {node.log_tail()}")
             ledger.read_back(mesh.nodes)
             fill = os.path.join(node.data_dir, "fill")
-            with contextlib.suppress(OSError), open(fill, "wb", buffering=0) as f:
-                while f.write(bytes(64 * KIB)):
-                    pass
-            ledger.read_back([node])
-            node.kill()  # and a start with a full disk says so, or serves
+            for _ in range(2):  # it starts on its reserve, and lays another one of what is left
+                with contextlib.suppress(OSError), open(fill, "ab", buffering=0) as f:
+                    while f.write(bytes(4 * KIB)):
+                        pass
+                ledger.read_back([node])
+                node.kill()
+                mesh.restart(node, "--store-min-free", "0", "--store-max-bytes", "1GiB")
+                settled(mesh, 3)
+                ledger.read_back(mesh.nodes)
             os.unlink(fill)
-            mesh.restart(node, "--store-min-free", "0", "--store-max-bytes", "1GiB")
-            settled(mesh, 3)
-            ledger.read_back(mesh.nodes)
             os.sync()
             digest = digest_of(b"small again")
             equal(node.push_blob("small/fs", b"small again"), digest, "a small push")

@@ -260,6 +260,24 @@ TEST_CASE("a cache.db of an older version is brought up to date, and its chunk m
     CHECK((*partial)->map().has(1));
 }
 
+TEST_CASE("a cache.db that cannot be read does not keep the node down") {
+    Rig rig;
+    const auto pulled = make_blob(400'000, 5);
+    REQUIRE(rig.pull(pulled, Durability::deferred));
+    rig.close();
+    for (std::uint64_t reads = 0; !rig.fs.stat("/data/cache.db.bad"); ++reads) {
+        REQUIRE(reads < 2'000);
+        if (rig.store) rig.close();
+        rig.fs.fail_read_after(reads, EIO);
+        const auto opened = rig.try_open();
+        if (!opened) CHECK(opened.error().what.find("cache.db") == std::string::npos);
+        rig.fs.clear_faults();
+    }
+    REQUIRE(rig.store);
+    REQUIRE(rig.store->find(pulled.digest));
+    CHECK_FALSE(rig.store->find(pulled.digest)->verified);
+}
+
 TEST_CASE("a damaged cache.db is rebuilt from the files") {
     // It only ever saved work: nothing may be lost, and nothing served unhashed.
     for (const bool missing : {false, true}) {

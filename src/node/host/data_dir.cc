@@ -1,13 +1,23 @@
 #include "node/host/data_dir.h"
 
+#include <fcntl.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <filesystem>
 #include <system_error>
 
+#include "base/log.h"
+
 namespace fastreg::node {
 namespace {
+
+std::string reserve_in(const std::string& path) { return path + "/reserve"; }
+
+std::uintmax_t reserve_size(const std::filesystem::space_info& space) {
+    return std::min<std::uintmax_t>(4U << 20U, space.capacity / 32);
+}
 
 Status not_writable(const std::string& path, int reason) {
     const std::string advice =
@@ -36,6 +46,25 @@ Status prepare_data_dir(const std::string& path) {
     }
     if (::access(path.c_str(), W_OK | X_OK) != 0) return not_writable(path, errno);
     return {};
+}
+
+void spend_reserve_if_full(const std::string& path) {
+    std::error_code error;
+    const auto space = std::filesystem::space(path, error);
+    if (error || space.available >= reserve_size(space) || ::unlink(reserve_in(path).c_str()) != 0) return;
+    log::warn("store.reserve_spent", {{"dir", path}, {"why", "its file system is full"}, {"do", "free some space"}});
+}
+
+void lay_reserve(const std::string& path) {
+    std::error_code error;
+    const auto space = std::filesystem::space(path, error);
+    if (error) return;
+    const int file = ::open(reserve_in(path).c_str(), O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+    if (file < 0) return;
+    // Half of what is free is left to the rest of this start.
+    const auto size = std::min(reserve_size(space), space.available / 2);
+    static_cast<void>(::fallocate(file, 0, 0, static_cast<off_t>(size)));
+    ::close(file);
 }
 
 Error explain_full(const std::string& path, Error error) {
