@@ -63,6 +63,18 @@ def test_a_rotten_cached_copy_is_not_taken_for_the_last_one():
         check(mesh[2].get(url).body == layer, "it was fetched anew before the other one went")
 
 
+def test_a_client_that_refuses_a_layer_and_asks_again_gets_a_good_one():
+    """It got the same flipped bit at every try, until a peer asked for the blob or the scrub came to it."""
+    with Mesh(2) as mesh:
+        layer = os.urandom(3_000_000)
+        url, digest = pushed(mesh, layer)
+        flip(file_of(mesh[1], digest), 5)
+        check(mesh[1].get(url).body != layer, "the file goes out as it is")
+        mesh[1].get(url)
+        until(lambda: "blob.withdrawn" in mesh[1].log_text(), "the second try has it read back", 5)
+        check(mesh[1].get(url).body == layer, "the third is answered from the other copy")
+
+
 def test_a_layer_that_is_pushed_again_replaces_its_rotten_copy():
     """That is what an operator does when clients complain of a digest; the upload was thrown away for the old file."""
     with Mesh(1) as mesh:

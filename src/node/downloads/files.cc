@@ -10,6 +10,8 @@ namespace {
 
 constexpr Duration kDoubtAgain = 600s;   // a peer's word
 constexpr Duration kSuspectAgain = 30s;  // of who met an error of this node's own disk, or says so
+constexpr Duration kRetryWithin = 360s;  // a kubelet waits five minutes at most before it pulls again
+constexpr Duration kRetriedAgain = 1h;
 constexpr std::size_t kDoubtsMax = 16;
 
 }  // namespace
@@ -103,6 +105,11 @@ void Downloads::suspect(const Digest& digest) {
     parts_.store.check_file(digest, [this, digest](bool here) {
         if (here && is_new_word(suspected_, digest, kSuspectAgain)) read_back(digest);
     });
+}
+
+void Downloads::sends_whole(const Digest& digest) {
+    if (is_new_word(sent_whole_, digest, kRetryWithin) || doubts_.size() >= kDoubtsMax) return;
+    if (is_new_word(asked_again_, digest, kRetriedAgain)) read_back(digest);
 }
 
 /// Whoever says it how often, a blob is not read again and again.
