@@ -221,9 +221,67 @@ TEST_CASE("power goes during a pull: chunks that may be torn are looked at again
     survives(power_goes_during_a_pull);
 }
 
+TEST_CASE("of three copies any two are lost at once: the image is whole, is counted as short, and gets three again") {
+    for (std::size_t survivor = 0; survivor < 3; ++survivor) {
+        INFO(survivor);
+        SmallMesh mesh(survivor + 1, 6, 3);
+        REQUIRE(mesh.start_all());
+        REQUIRE(mesh.push(0));
+        const auto homes = [&] {
+            std::vector<std::size_t> all;
+            for (const auto& node : mesh.nodes) {
+                const auto info = node->running() ? node->store().find(mesh.clients.blobs()[0].digest) : std::nullopt;
+                if (info && info->home) all.push_back(node->index());
+            }
+            return all;
+        };
+        const auto before = homes();
+        REQUIRE(before.size() == 3);
+        for (const std::size_t i : before) {
+            if (i != before[survivor]) mesh.nodes[i]->power_cut();
+        }
+        mesh.world.run_for(60s);
+        CHECK(mesh.nodes[before[survivor]]->core().homes().under_replicated() > 0);
+        for (const auto& node : mesh.nodes) {
+            if (node->running()) CHECK(mesh.pull_all_at_last(node->index()));
+        }
+        mesh.world.run_for(620s);
+        CHECK(homes().size() == 3);
+        CHECK(mesh.nodes[before[survivor]]->core().homes().under_replicated() == 0);
+        CHECK_FALSE(mesh.world.failure());
+    }
+}
+
 TEST_CASE("a full store gives up cached copies, no homes, and takes no more than it may") {
     // The only copy of a push would make room for a copy that others have.
     survives(full_store_pulls);
+}
+
+TEST_CASE("a node leaves while another one restarts: it waits, and both others have its blobs and its tag") {
+    // It left all to the one that was there: a bit that flipped there a moment later took an image, and while that one
+    // restarted in its turn, the tag was not seen (seeds 30092 and 31943).
+    SmallMesh mesh(1, 3);
+    REQUIRE(mesh.start_all());
+    REQUIRE(mesh.push(0));
+    const auto is_home = [&](std::size_t i) {
+        const auto info = mesh.nodes[i]->store().find(mesh.clients.blobs()[0].digest);
+        return info && info->home;
+    };
+    const std::size_t other = is_home(1) ? 1 : 2, restarts = 3 - other;
+    mesh.nodes[restarts]->stop([] {});
+    mesh.world.run_for(1s);
+    mesh.tag(0, 1s);
+    const auto& handoff = mesh.nodes[0]->core().handoff();
+    REQUIRE(mesh.nodes[0]->core().hand_off());
+    mesh.world.run_for(6s);
+    CHECK_FALSE(handoff.done());
+    CHECK_FALSE(handoff.progress().waits_for.empty());
+    REQUIRE(mesh.nodes[restarts]->start({mesh.nodes[other]->gossip()}));
+    for (int step = 0; step < 5'000 && !handoff.done(); ++step) mesh.world.run_for(1ms);
+    REQUIRE(handoff.done());
+    CHECK((is_home(other) && is_home(restarts)));
+    CHECK(mesh.nodes[restarts]->core().repo().holds(kStoryRepo, repo::tag_key("v1")));
+    CHECK_FALSE(mesh.world.failure());
 }
 
 TEST_CASE("a node hands off while another is away, dies, and stays after all: there are two homes again") {

@@ -48,7 +48,7 @@ void Touches::tell_homes(RequestId request, const std::vector<directory::Holder>
 
 bool Touches::on_reply(NodeId from, const wire::HomeReply& reply) {
     const auto at = open_.find(reply.request);
-    if (at == open_.end()) return reply.request >> 63U != 0;
+    if (at == open_.end()) return is_touch(reply.request);
     if (at->second.waiting.erase(from) == 0) return true;
     at->second.stamped = at->second.stamped || reply.kept;
     if (at->second.waiting.empty()) finish(at);

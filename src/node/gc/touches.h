@@ -24,6 +24,9 @@ class Touches {
 
     Touches(Parts& parts, LookUp look_up) : parts_(parts), look_up_(std::move(look_up)) {}
 
+    /// Whether a HomeRequest of that number, of any node, is a touch and no question for a copy.
+    [[nodiscard]] static bool is_touch(RequestId request) { return (request & kTouchBit) != 0; }
+
     /// `here`: this node is a home, and has noted it. Ends within some seconds.
     void touch(const Digest& digest, std::uint64_t size, bool here, Done done);
 
@@ -34,6 +37,9 @@ class Touches {
     [[nodiscard]] Instant next_deadline() const;
 
   private:
+    /// Part of the protocol; no number that node/homes/homes.cc gives out has it.
+    static constexpr RequestId kTouchBit = RequestId{1} << 63U;
+
     struct Touch {
         bool stamped = false;
         Digest digest;
@@ -53,7 +59,7 @@ class Touches {
     LookUp look_up_;
     Open open_;
     std::deque<std::pair<Instant, RequestId>> again_;  // when the directory is asked once more
-    RequestId last_ = RequestId{1} << 63U;  // none that node/homes/homes.cc gives out
+    RequestId last_ = kTouchBit;
 };
 
 }  // namespace fastreg::node

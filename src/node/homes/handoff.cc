@@ -15,6 +15,8 @@ constexpr std::size_t kOpenMax = 16;
 /// What a copy may take before its blob gives way to the next one.
 constexpr Duration kPatience = 60s;
 constexpr Duration kTryAgain = 5s;
+/// A restart takes less.
+constexpr Duration kWaitForAway = 15s;
 
 std::string joined(const std::vector<std::string>& names) {
     std::string all;
@@ -32,6 +34,7 @@ Status Handoff::begin(std::function<bool()> busy) {
         return fail(Errc::unavailable, "no other member is known: nobody is there to take what this node keeps");
     }
     begun_ = true;
+    patient_until_ = parts_.now() + kWaitForAway;
     busy_ = std::move(busy);
     homes_.take_no_more();
     const Progress all = progress();
@@ -49,6 +52,13 @@ bool Handoff::alone() const {
     return counts.alive + counts.suspect + counts.stopping + counts.dead == 0;
 }
 
+/// In a small mesh the copies and rows would be left to fewer nodes than there are in a moment.
+bool Handoff::expects_somebody() const {
+    const auto counts = parts_.gossip.counts();
+    return parts_.now() < patient_until_ && counts.suspect + counts.stopping > 0 &&
+           counts.alive < std::max<std::size_t>(parts_.options.replicas, kOwnersPerShard);
+}
+
 /// What is kept for others, and what was pushed here and has no home yet.
 void Handoff::collect() {
     for (const auto& home : parts_.store.homes()) left_.try_emplace(home.digest, home.size);
@@ -60,6 +70,7 @@ void Handoff::collect() {
 void Handoff::on_deadline(Instant now) {
     if (now < due_) return;
     due_ = now + kStep;
+    if (!done_ && expects_somebody()) return;
     if (now >= rows_due_ && parts_.repo.to_hand_over() > 0) {
         rows_due_ = now + kRowsEvery;
         parts_.repo.hand_over(now, alone(), parts_.repo_out);
@@ -94,9 +105,10 @@ void Handoff::go_on() {
 }
 
 void Handoff::on_copied(const Digest& digest, std::uint64_t size, const Copies& copies) {
-    if (copies.enough() && copies.kept > 0 && left_.contains(digest)) return let_go(digest, size);
+    const bool too_soon = copies.kept < parts_.options.replicas && expects_somebody();
+    if (copies.enough() && copies.kept > 0 && left_.contains(digest) && !too_soon) return let_go(digest, size);
     open_.erase(digest);
-    if (!left_.contains(digest)) return;
+    if (!left_.contains(digest) || too_soon) return;
     later_[digest] = parts_.now() + kTryAgain;
     waits_for_ = copies.missing.empty() ? "another member" : joined(copies.missing);
     log::warn("handoff.waits", {{"digest", digest.brief()}, {"for", waits_for_}});
@@ -144,6 +156,7 @@ Handoff::Progress Handoff::progress() const {
         }
         progress.waits_for = joined(owners);
     }
+    if (progress.waits_for.empty() && !done_ && expects_somebody()) progress.waits_for = "a member that is away";
     return progress;
 }
 

@@ -44,6 +44,7 @@ class Handoff {
 
   private:
     [[nodiscard]] bool alone() const;
+    [[nodiscard]] bool expects_somebody() const;
     void collect();
     void go_on();
     void let_go(const Digest& digest, std::uint64_t size);
@@ -56,6 +57,7 @@ class Handoff {
     bool done_ = false;
     Instant due_ = Instant::never();
     Instant rows_due_{};
+    Instant patient_until_{};
     std::map<Digest, std::uint64_t> left_;  // size
     std::set<Digest> open_;                 // of those: being copied
     std::map<Digest, Instant> later_;       // of those: that nobody took, until when they wait

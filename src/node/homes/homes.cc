@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "base/mutant.h"
+#include "node/gc/touches.h"
 
 namespace fastreg::node {
 
@@ -72,17 +73,17 @@ void Homes::become_home(const Digest& digest, std::uint64_t size, std::optional<
     const Instant* hashed = hashed_.find(digest);
     const bool just_hashed = hashed != nullptr && parts_.now() < *hashed + kHashHolds;
     if (!info || !info->verified || just_hashed || (!last && (info->home || just_pushed))) {
-        return keep_as_home(digest, size, holder, std::move(done));
+        return fetch_and_mark(digest, size, holder, std::move(done));
     }
     downloads_.verify(digest, [=, this, done = std::move(done)](const Result<store::VerifyReport>& report) {
         if (!report && parts_.store.find(digest)) return done(tl::unexpected<Error>(report.error()));
         if (report && report->good) hashed_.put(digest, parts_.now());
-        keep_as_home(digest, size, holder, done);
+        fetch_and_mark(digest, size, holder, done);
     });
 }
 
-void Homes::keep_as_home(const Digest& digest, std::uint64_t size, std::optional<NodeId> holder,
-                         std::function<void(Status)> done) {
+void Homes::fetch_and_mark(const Digest& digest, std::uint64_t size, std::optional<NodeId> holder,
+                           std::function<void(Status)> done) {
     if (const auto info = parts_.store.find(digest); info && info->home && info->verified) {
         done({});
         return;
@@ -266,6 +267,10 @@ void Homes::finish(std::map<Digest, Placing>::iterator at, bool late) {
         copies.promised = std::min(copies.promised, home.promised);
     }
     copies.missing = missing(placing);
+    if (const auto info = parts_.store.find(digest); info && info->home) {
+        auto& partners = partners_[digest] = {placing.named.begin(), placing.named.end()};
+        for (const auto& [id, home] : placing.homes) partners.push_back(id);
+    }
     if (copies.kept < parts_.options.replicas) {
         if (!placing.release) note_short(digest);
         // Who is suspected is not counted, may be alive a moment later, and is nobody new then.
@@ -301,7 +306,7 @@ void Homes::on_message(NodeId from, const wire::NodeMessage& message) {
     if (const auto* ask = std::get_if<wire::HomeRequest>(&message)) {
         // Who leaves still answers touches: they count no replica, and what is here is handed off before it goes.
         const auto info = parts_.store.find(ask->digest);
-        const bool is_touch = ask->request >> 63U != 0;
+        const bool is_touch = Touches::is_touch(ask->request);
         if (leaving_ && !(is_touch && info && info->home && info->verified)) {
             parts_.send_directory(from, wire::encode(wire::HomeReply{ask->request, false, "it leaves the mesh", true}));
             return;
@@ -316,6 +321,7 @@ void Homes::on_message(NodeId from, const wire::NodeMessage& message) {
                                                    few = ask->few](Status status) {
             const auto asked = keeping_.extract({from, digest}).mapped();
             if (status && !is_kept) on_wanted(digest, few);
+            if (status) partners_.try_emplace(digest, std::vector{from});
             if (!status) {
                 log::warn("home.not_kept", {{"digest", digest.brief()}, {"why", describe(status.error())}});
             }

@@ -73,8 +73,9 @@ class Homes {
 
     /// Blobs pushed here, or kept here as a home, with fewer copies than `replicas` as far as this run knows.
     /// After a start, and after a leave, they all count until they were looked over; one that lost its bytes here
-    /// until it has them again and was looked over.
-    [[nodiscard]] std::size_t under_replicated() const { return short_.size(); }
+    /// until it has them again and was looked over. A home that is dead or stopping is no copy; while there is such a
+    /// member this goes through all blobs.
+    [[nodiscard]] std::size_t under_replicated() const;
     /// Some of them may have enough: a member that has copies is away, and they are looked over when it is back, or has
     /// been away for 10 min.
     [[nodiscard]] bool in_doubt() const { return !unsure_.empty(); }
@@ -148,17 +149,22 @@ class Homes {
     /// By another member.
     [[nodiscard]] bool asked_for(const Digest& digest) const;
     void tell_not_healed(const Digest& digest, std::uint64_t size, const Error& why);
-    /// `holder`: who is known to have it, besides whom the directory knows. A cached copy is hashed first, and that of
-    /// a home when it may be the `last`.
+    /// The one way to become a home: hashes a copy that may have rotted here, then fetch_and_mark(). That is a cached
+    /// copy, and a home's when it may be the `last`; none twice within kHashHolds. `holder`: who is known to have it,
+    /// besides whom the directory knows.
     void become_home(const Digest& digest, std::uint64_t size, std::optional<NodeId> holder,
                      std::function<void(Status)> done, bool last = false);
-    void keep_as_home(const Digest& digest, std::uint64_t size, std::optional<NodeId> holder,
-                      std::function<void(Status)> done);
+    /// The second step of become_home(), which believes a copy that was verified however long ago: fetches what is not
+    /// here, marks it as a home in meta.db, and tells the directory.
+    void fetch_and_mark(const Digest& digest, std::uint64_t size, std::optional<NodeId> holder,
+                        std::function<void(Status)> done);
     /// Those who are homes by hearsay, or said so long ago that they may collect it before long, are asked.
     void confirm(const Digest& digest, Placing& placing);
     void finish(std::map<Digest, Placing>::iterator at, bool late);
     void on_gone(const Member& member);
     void note_short(const Digest& digest);
+    /// It had homes enough, and too many of them are away now.
+    [[nodiscard]] bool misses_partner(const Digest& digest, const std::vector<NodeId>& partners) const;
     /// There is reason to look these over, once it is quiet in the mesh.
     void doubt(const std::set<Digest>& digests);
     void doubt_short();
@@ -184,6 +190,8 @@ class Homes {
     bool leaving_ = false;
     std::map<NodeId, Instant> leavers_;  // members that said that they leave, and until when that is believed
     std::set<Digest> short_;
+    /// The other homes of a blob, as they were counted last; of one that was not counted here, who asked for the copy.
+    std::map<Digest, std::vector<NodeId>> partners_;
     std::map<NodeId, Instant> gone_;  // when the copies of a member that is away are to be replaced
     std::set<NodeId> met_;            // reachable
     std::set<Digest> unsure_;         // to be looked over when nobody is away for a moment only

@@ -56,6 +56,24 @@ void Homes::note_short(const Digest& digest) {
     short_unsure_ = false;
 }
 
+bool Homes::misses_partner(const Digest& digest, const std::vector<NodeId>& partners) const {
+    const auto there = static_cast<std::size_t>(std::ranges::count_if(partners, [&](const NodeId& id) {
+        const Member* member = parts_.member(id);
+        return member != nullptr && member->reachable();
+    }));
+    if (there == partners.size() || there + 1 >= parts_.options.replicas) return false;
+    const auto info = parts_.store.find(digest);
+    return info && info->home;
+}
+
+std::size_t Homes::under_replicated() const {
+    const auto counts = parts_.gossip.counts();
+    if (counts.dead + counts.stopping == 0) return short_.size();
+    return short_.size() + static_cast<std::size_t>(std::ranges::count_if(partners_, [&](const auto& blob) {
+               return misses_partner(blob.first, blob.second) && !short_.contains(blob.first);
+           }));
+}
+
 void Homes::doubt(const std::set<Digest>& digests) {
     unsure_.insert(digests.begin(), digests.end());
     if (unsure_.empty()) return;
@@ -157,6 +175,7 @@ void Homes::sort_out(const Digest& digest, std::uint64_t size) {
 
 void Homes::forget(const Digest& digest) {
     short_.erase(digest);
+    partners_.erase(digest);
     unsure_.erase(digest);
     if (const auto lost = lost_.find(digest); lost != lost_.end()) {
         to_restore_.erase({lost->second.again, digest});

@@ -5,6 +5,7 @@
 
 #include "base/owners.h"
 #include "tests/node/rig.h"
+#include "tests/store/rig.h"
 #include "wire/node.h"
 
 using namespace fastreg;
@@ -132,6 +133,16 @@ struct Returned {
             core->on_frame(from, wire::Purpose::directory, wire::encode(reply));
         }
     }
+    /// Peer 2 asks it to keep its blob: whether it says at once that it does.
+    bool says_that_it_keeps(bool few) {
+        core->on_frame(peer(2), wire::Purpose::directory, wire::encode(wire::HomeRequest{++request, digest, 7, few}));
+        return std::ranges::any_of(net.sent, [&](const auto& sent) {
+            const auto message = wire::decode_node(sent.second);
+            const auto* reply = message ? std::get_if<wire::HomeReply>(&*message) : nullptr;
+            return reply != nullptr && reply->request == request && reply->kept;
+        });
+    }
+    void rot() { REQUIRE(disk.fs.flip_bit(store::blob_path(digest), 3, 0)); }
     [[nodiscard]] NodeId core_id() const { return disk.store->identity().node; }
 
     Disk disk{1};
@@ -272,9 +283,12 @@ TEST_CASE("the copy of a member that died is replaced when it does not come back
     REQUIRE(node.asked() == std::set{peer(2)});
     node.kept_by(peer(2));
     REQUIRE(node.under_replicated() == 0);
-    node.pass(590s);  // it is silent from the start
-    CHECK(node.under_replicated() == 0);
+    node.pass(60s);  // it is silent from the start
+    CHECK(node.under_replicated() == 1);  // the operator is told at once
+    node.pass(530s);
+    CHECK_FALSE(node.core.homes().state_of(node.digest).too_few);
     node.pass(60s);
+    CHECK(node.core.homes().state_of(node.digest).too_few);
     CHECK(node.under_replicated() == 1);  // and nobody is there to take its place
     node.asked();
     for (BootEpoch epoch = 1; epoch < 8; ++epoch) {  // it answers no ping
@@ -381,6 +395,34 @@ TEST_CASE("a home that lost its file while it ran counts as one copy less at onc
     REQUIRE(node.disk.fs.unlink("/data/blobs/sha256/" + hex.substr(0, 2) + "/" + hex));
     node.disk.store->check_file(node.digest, [](bool here) { REQUIRE_FALSE(here); });
     CHECK(node.core->homes().under_replicated() == 1);
+}
+
+TEST_CASE("a home that is told that there are few copies hashes its own before it says that it keeps it") {
+    // Who leaves gives up what may be the last good copy on that word.
+    Returned node;
+    node.comes(3, 1);
+    node.comes(2, 2);
+    node.pass(20s);
+    node.rot();
+    CHECK(node.says_that_it_keeps(false));  // not for each push that names it
+    CHECK_FALSE(node.says_that_it_keeps(true));
+    CHECK_FALSE(node.disk.store->find(node.digest));
+    CHECK(node.core->homes().wanted_back() == 1);
+}
+
+TEST_CASE("a home that has found its copy good does not hash it again for ten minutes") {
+    // A large blob may take longer to hash than the asker waits: each of its questions would begin that anew.
+    Returned node;
+    node.comes(3, 1);
+    node.comes(2, 2);
+    node.pass(20s);
+    REQUIRE(node.says_that_it_keeps(true));
+    node.rot();  // a hash would show it
+    node.pass(590s);
+    CHECK(node.says_that_it_keeps(true));
+    node.pass(20s);
+    CHECK_FALSE(node.says_that_it_keeps(true));
+    CHECK_FALSE(node.disk.store->find(node.digest));
 }
 
 TEST_CASE("a new home tells the size it hashed, not the one that was claimed") {
