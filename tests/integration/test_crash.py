@@ -8,6 +8,7 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from harness import Mesh, check, digest_of, equal, run_cases, until  # noqa: E402
+from test_registry import admin  # noqa: E402
 
 MIB = 1 << 20
 ROUNDS = int(os.environ.get("FR_ROUNDS", "5"))
@@ -66,6 +67,38 @@ def test_kill_in_the_middle_of_a_pull():
         answer = mesh[2].get(url)
         equal(answer.status, 200, "after the kills")
         equal(digest_of(answer.body), digest, "the bytes")
+
+
+def test_a_pull_goes_on_where_it_was_killed():
+    """What was on the disk is not fetched again."""
+    with Mesh(2, "--replicas", "1", "--download-limit", "8MiB") as mesh:
+        data = os.urandom(48 * MIB)
+        url = f"/v2/p/p/blobs/{mesh[1].push_blob('p/p', data)}"
+        with mesh[2].connect() as s:
+            s.sendall(f"GET {url} HTTP/1.1\r\nHost: a\r\n\r\n".encode())
+            got = 0
+            while got < 36 * MIB and (piece := s.recv(MIB)):
+                got += len(piece)
+            mesh[2].kill()
+        mesh.restart(mesh[2])
+        mesh.settle()
+        check(mesh[2].get(url).body == data, "the bytes")
+        fetched = sum(float(line.split()[-1]) for line in admin(mesh[2], "/metrics").splitlines()
+                      if line.startswith("fastreg_bytes_total{") and 'direction="in"' in line)
+        check(0 < fetched <= 40 * MIB, f"{fetched} bytes were fetched after the restart")
+
+
+def test_the_copy_that_was_used_longest_ago_goes():
+    """Not the one that came first."""
+    with Mesh(1, "--replicas", "1") as mesh:
+        small = mesh.add("--store-max-bytes", "9MiB", "--store-min-free", "0")
+        mesh.settle()
+        digests = [mesh[1].push_blob("a/b", os.urandom(size * MIB)) for size in (2, 3, 2, 3)]
+        for n in (0, 1, 2, 0, 3):
+            equal(digest_of(small.get(f"/v2/a/b/blobs/{digests[n]}").body), digests[n], f"blob {n}")
+            time.sleep(0.1)
+        kept = [blob["digest"] for blob in small.json("blobs")]
+        check(digests[0] in kept and digests[1] not in kept, kept)
 
 
 def test_power_fails_everywhere_and_one_node_stays_away():

@@ -175,6 +175,23 @@ def test_a_mirrored_image_is_pinned_by_any_of_its_names():
             equal((result["failed"], result["done"]["blobs"]), (0, 3), name)
 
 
+def test_an_image_is_unpinned_when_its_registry_is_mirrored_no_more():
+    """A name with a port means nothing to the node then, and is refused: the blobs would be pinned for ever."""
+    with mirrored(1) as (mesh, upstream):
+        node = mesh[1]
+        digest, _ = upstream.push_manifest("library/app", "v1", [b"layer"])
+        pull(node, "library/app", "v1")
+        node.cli("pin", "library/app:v1")
+        node.stop()
+        mesh.flags = ()
+        mesh.restart(node)
+        name = f"{upstream.name()}/library/app:v1"
+        equal(node.json("blob", digest)["pinned_as"], [name], "the pin is told by its whole name")
+        result = node.json("unpin", name)
+        equal((result["failed"], result["done"]["blobs"]), (0, 3), "and is taken back by it")
+        equal([blob["digest"] for blob in node.json("blobs") if blob["pinned"]], [], "what is pinned still")
+
+
 def test_repositories_that_begin_like_a_registry():
     """Docker takes my.team/app for a repository, and could not push it. A registry keeps its name all the same."""
     with Mesh(0) as mesh:

@@ -4,6 +4,7 @@
 
 #include <doctest/doctest.h>
 
+#include <algorithm>
 #include <memory>
 #include <optional>
 #include <string>
@@ -142,6 +143,14 @@ inline void meet(Core& core, unsigned n, BootEpoch epoch = 1, const std::string&
     self.zone = zone;
     join.self.from = self.id;
     core.on_frame(self.id, wire::Purpose::gossip, wire::encode(wire::GossipMessage{join, {}}));
+}
+
+/// A digest like this one that the node keeps no list of itself: of its holders it has to ask others.
+inline Digest in_shard_of_others(const Core& core, Digest digest) {
+    const auto owns = [&] { return std::ranges::count(core.directory().owners(digest), core.gossip().self().id) > 0; };
+    for (unsigned i = 0; owns() && i < 256; ++i) digest.value[0] = static_cast<std::byte>(i);
+    REQUIRE_FALSE(owns());
+    return digest;
 }
 
 /// A mesh of one.

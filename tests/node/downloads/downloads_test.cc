@@ -7,6 +7,7 @@
 #include "tests/node/rig.h"
 #include "tests/store/rig.h"
 #include "tests/support/holding_executor.h"
+#include "wire/directory.h"
 
 using namespace fastreg;
 using namespace fastreg::node;
@@ -259,4 +260,37 @@ TEST_CASE("a chunk that a liar left in the partial file is fetched anew, and hol
     Bytes read(blob.data.size());
     REQUIRE((*file)->pread(read, 0));
     CHECK(read == blob.data);
+}
+
+TEST_CASE("the directory is told of a holder that it named and that has not the blob, not of one that was guessed") {
+    // Up to 64 members are asked when no owner answers, and most have it not: each would be reported to three owners.
+    LoneNode lone;
+    for (unsigned n = 2; n < 12; ++n) meet(lone.core, n);
+    const Digest digest = in_shard_of_others(lone.core, digest_of(HashAlg::sha256, as_bytes("a layer")));
+    lone.core.downloads().acquire(digest, 7, false, std::nullopt, [](const Status&) {});
+    const auto owners_told_that_it_has_not = [&] {
+        lone.core.on_transfer(peer(2), wire::NotHere{0, digest, true});
+        const auto view = lone.core.transfer().explain(lone.core.now(), digest);
+        REQUIRE(view);
+        const auto heard = std::ranges::count(view->peers, transfer::Said::not_here, &transfer::PeerView::said);
+        REQUIRE(heard == 1);  // so it was asked
+        return std::ranges::count_if(lone.net.sent, [](const auto& sent) {
+            const auto message = wire::decode_directory(sent.second);
+            return message && std::holds_alternative<wire::WrongHint>(*message);
+        });
+    };
+    SUBCASE("named") {
+        for (const auto& [to, frame] : std::exchange(lone.net.sent, {})) {
+            const auto message = wire::decode_directory(frame);
+            const auto* look = message ? std::get_if<wire::Lookup>(&*message) : nullptr;
+            if (look == nullptr) continue;
+            wire::LookupReply reply{look->request, digest, false, 7, {{peer(2), wire::HolderKind::cache}}};
+            lone.core.on_frame(to, wire::Purpose::directory, wire::encode(wire::DirectoryMessage{reply}));
+        }
+        CHECK(owners_told_that_it_has_not() == 3);
+    }
+    SUBCASE("guessed") {
+        lone.pass(1s);  // each owner has its 200 ms
+        CHECK(owners_told_that_it_has_not() == 0);
+    }
 }

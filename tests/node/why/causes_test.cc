@@ -337,19 +337,35 @@ TEST_CASE("why: all places for pulls are taken") {
 TEST_CASE("why: owners of the directory that are still copying, and that are silent") {
     Asking node;
     for (unsigned n = 2; n < 12; ++n) meet(node.core, n);
-    // A digest that this node keeps no list of itself.
-    Digest digest = kLayerDigest;
-    const auto owns = [&] {
-        const auto& owners = node.core.directory().owners(digest);
-        return std::ranges::find(owners, node.id()) != owners.end();
-    };
-    for (unsigned i = 0; owns() && i < 256; ++i) digest.value[0] = static_cast<std::byte>(i);
-    REQUIRE_FALSE(owns());
+    const Digest digest = in_shard_of_others(node.core, kLayerDigest);
     node.not_yet = true;
     CHECK(tells(cause_of(node.why(digest.str()), "directory_copying"), "still copying it"));
     node.answers = false;
     CHECK(tells(cause_of(node.why(digest.str()), "directory_silent"), "no owner of its shard answered:"));
     CHECK(node.is_known);  // nobody can say that nothing knows it
+}
+
+TEST_CASE("why: a peer that has it not was named by the directory, or only guessed") {
+    // Who reads that the directory named it looks for a fault there, and not for the owners that are down.
+    Asking node;
+    for (unsigned n = 2; n < 12; ++n) meet(node.core, n);
+    const Digest digest = in_shard_of_others(node.core, kLayerDigest);
+    const auto has_it_not = [&] {
+        node.core.downloads().acquire(digest, 7, false, std::nullopt, [](const Status&) {});
+        node.live(1s);
+        node.core.on_transfer(peer(2), wire::NotHere{0, digest, true});
+        return node.why(digest.str());
+    };
+    SUBCASE("named") {
+        node.holders = {{peer(2), wire::HolderKind::cache}};
+        CHECK(tells(cause_of(has_it_not(), "peer_has_it_not"),
+                    "peer2 answered that it does not have it, though the directory named it; the directory is told."));
+    }
+    SUBCASE("guessed") {
+        node.answers = false;
+        CHECK(tells(cause_of(has_it_not(), "peer_has_it_not"),
+                    "peer2 answered that it does not have it; no owner says who has, so members are asked in turn."));
+    }
 }
 
 TEST_CASE("why: others announce the blob with another size") {
@@ -372,7 +388,7 @@ TEST_CASE("why: a stamp of a clock that is ahead is refused, and counted") {
     row.hlc = (node.net.wall_ms() + 60'000) << 16U;
     row.writer = peer(2);
     node.core.on_frame(peer(2), wire::Purpose::directory, wire::encode(wire::RepoMessage{wire::RepoPut{9, {row}}}));
-    CHECK(tells(cause_of(node.why("a/b:v1"), "clocks_apart"), "has refused 1 row stamped over 10 s ahead"));
+    CHECK(tells(cause_of(node.why("a/b:v1"), "clocks_apart"), "has refused 1 row of a clock over 10 s from its own"));
 }
 
 TEST_CASE("why: a push fails since the clocks of two nodes are apart, and both say so") {
