@@ -21,7 +21,6 @@ class Ending {
         world_.note("the faults stop");
         stage_.healed = true;
         network_.heal();
-        if (stage_.liars_mend) mend_liars();
         set_clocks();
         for (std::size_t i = 0; i < nodes_.size(); ++i) {
             nodes_[i]->fs().set_capacity(1ULL << 40U);
@@ -52,6 +51,7 @@ class Ending {
             why = stage_.all_running() ? invariants_.disagreement() : "not all run";
         } while (!why.empty());
         world_.note("all agree");
+        if (left_to_a_liar()) mend_liars();  // else they lie on until every node has pulled everything
         verify_spoiled_copy();
         write_a_last_tag();
         read_everything(late);
@@ -136,6 +136,20 @@ class Ending {
             }
         }
         while (left_ > 0 && !world_.failure()) world_.run_for(500ms);
+    }
+
+    /// A node hands off to those who are there, and that may be a single one: no client gets a blob while it lies.
+    [[nodiscard]] bool left_to_a_liar() const {
+        return stage_.handed_off && std::ranges::any_of(clients_.blobs(), [&](const BlobTruth& blob) {
+            std::size_t homes = 0, honest = 0;
+            for (const auto& node : nodes_) {
+                const auto info = node->store().find(blob.digest);
+                if (!info || !info->home) continue;
+                ++homes;
+                if (stage_.honest(node->index())) ++honest;
+            }
+            return homes > 0 && honest == 0;
+        });
     }
 
     void mend_liars() {

@@ -21,6 +21,7 @@ Plan draw_short(std::uint64_t seed, Rng& rng) {
     plan.nodes = size < 850 ? 3 + rng.below(3) : size < 960 ? 6 + rng.below(5) : 11 + rng.below(8);
     // Each size of 19 to 50 once in 32 such seeds, far ones one after the other; the first of them has 50.
     if (seed % Plan::kLargeEvery == 0) plan.nodes = 19 + (seed / Plan::kLargeEvery * 13 + 18) % 32;
+    if (seed % Plan::kHugeEvery == 0) plan.nodes = 200 - (seed / Plan::kHugeEvery + 19) % 20 * 7;
     plan.blob_max = rng.chance(0.03) ? 10U << 20U : rng.chance(0.15) ? 3U << 20U : 500U << 10U;
     plan.latency = Duration{100'000 + static_cast<std::int64_t>(rng.below(3'000'000))};
     plan.rate = 2'000'000 + rng.below(100'000'000);
@@ -42,6 +43,7 @@ Plan draw_short(std::uint64_t seed, Rng& rng) {
     }
     // One copy of everything: nothing may be lost by a leave, or for want of room, where no disk is.
     if (!destroyed && rng.chance(0.3)) plan.replicas = 1;
+    if (plan.replicas == 2 && plan.nodes > 3 && seed % Plan::kThreeCopiesEvery == 0) plan.replicas = 3;
     destroyed = destroyed || plan.replicas == 1;
     // A disk is lost while somebody else is away: the hardest thing for rows.
     if (!destroyed && rng.chance(0.5)) {
@@ -95,6 +97,15 @@ Plan Plan::draw(std::uint64_t seed, Rng& rng) {
     const auto kind = static_cast<Outage>((seed / kOutageEvery + seed / kOutageEvery / 3) % kOutageNames.size());
     if (seed % kOutageEvery == kOutageEvery / 2) add_outage(plan, kind, rng);
     return plan;
+}
+
+bool Plan::cuts_at_the_end() const {
+    return std::ranges::any_of(events, [&](const Event& event) {
+        const Fault fault = event.fault;
+        const bool cuts = fault == Fault::partition || fault == Fault::one_way_cut || fault == Fault::flap ||
+                          fault == Fault::pause;
+        return cuts && event.at >= active - kEventful;
+    });
 }
 
 std::int64_t Plan::slowness(Duration at) const {

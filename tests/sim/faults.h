@@ -68,6 +68,7 @@ inline constexpr std::size_t kDrawnFaults = kFaultNames.size() - 1;
 /// them.
 inline constexpr std::array<std::string_view, 3> kLargeSizes = {"nodes.19-29", "nodes.30-40", "nodes.41-50"};
 [[nodiscard]] constexpr std::string_view size_class(std::size_t nodes) {
+    if (nodes > 50) return "nodes.51-200";
     return nodes < 19 ? "nodes.3-18" : kLargeSizes[nodes < 30 ? 0 : nodes < 41 ? 1 : 2];
 }
 
@@ -82,6 +83,10 @@ inline constexpr std::array<std::string_view, 3> kOutageNames = {"outage.split",
 struct Plan {
     static constexpr std::uint64_t kLargeEvery = 40;
     static constexpr std::uint64_t kAllSizesIn = 5 * kLargeEvery;
+    /// Of so many seeds one has 67 to 200 nodes, and takes as long as some hundred others; the first of them has 200.
+    static constexpr std::uint64_t kHugeEvery = 5'000;
+    /// Of so many one wants three copies of each blob, if it has the nodes for it.
+    static constexpr std::uint64_t kThreeCopiesEvery = 7;
     struct Event {
         Duration at;  // after the mesh has formed
         Fault fault;
@@ -107,6 +112,8 @@ struct Plan {
     [[nodiscard]] static Plan draw(std::uint64_t seed, Rng& rng);
     /// So many times as long as otherwise clients wait between their turns: little happens in the midst of an outage.
     [[nodiscard]] std::int64_t slowness(Duration at) const;
+    /// Some node does not hear the others about when the outage ends.
+    [[nodiscard]] bool cuts_at_the_end() const;
 };
 
 }  // namespace fastreg::sim

@@ -35,7 +35,7 @@ class Stage {
     Invariants invariants;
     std::optional<std::size_t> switched_off;  // does not start
     bool healed = false;      // the faults have stopped
-    bool liars_mend = false;  // with them; else they lie on until every node has pulled everything
+    bool handed_off = false;  // some node has begun to
 };
 
 }  // namespace fastreg::sim

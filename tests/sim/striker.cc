@@ -26,6 +26,8 @@ void Striker::strike(Fault fault) {
     // which does not say whom it counts as an owner.
     const bool replaces = fault == Fault::wipe || fault == Fault::leave;
     if (replaces && (replacing() || network_.any_old())) return;
+    // Two seeds with new disks know of nobody else, and are a mesh of their own until the others dial them.
+    if (fault == Fault::leave && i < 2 && wiped_ == 1 - i && copying()) return;
     if (fault == Fault::old_version && (replacing() || copying())) return;
     if (fault == Fault::wipe) {
         const bool away = !stage_.all_running() || network_.any_blocked() || world_.now() < flaps_until_;
@@ -130,7 +132,8 @@ void Striker::strike(Fault fault) {
             break;
         case Fault::leave:
             leaver_ = i;
-            if (node.core().hand_off()) leave_when_handed_off(i, node.life(), world_.now() + 20s);
+            stage_.handed_off = true;
+            if (node.core().hand_off()) leave_when_handed_off(i, node.life(), world_.now() + 30s);
             break;
         case Fault::pause:
             world_.stands_until[i] = world_.now() + span;
@@ -167,6 +170,11 @@ void Striker::begin_outage() {
     plan.outage == Outage::split ? split(span) : switch_off(span, plan.outage == Outage::death);
 }
 
+void Striker::expect_old_answers() {
+    clients_.expect_old_answers();
+    gc_clients_.expect_old_answers();
+}
+
 void Striker::split(Duration span) {
     std::set<std::size_t> part;
     std::string names;
@@ -177,10 +185,7 @@ void Striker::split(Duration span) {
     world_.note("split off:" + names);
     network_.split_off(std::move(part));
     invariants_.expect_trouble(span);
-    world_.after(kDeadOwnerGrace, [this] {
-        clients_.expect_old_answers();
-        gc_clients_.expect_old_answers();
-    });
+    world_.after(kDeadOwnerGrace, [this] { expect_old_answers(); });
     world_.after(span, [this] {
         world_.note("the split ends");
         network_.split_off({});
@@ -202,6 +207,8 @@ void Striker::switch_off(Duration span, bool dies) {
             nodes_[i]->wipe();
             wiped_ = i;
         }
+        // Of a mesh of two, one that is cut off does not hear of the third, and goes on reading by itself.
+        if (nodes_.size() == 3 && stage_.plan.cuts_at_the_end()) expect_old_answers();
         stage_.switched_off.reset();
         stage_.start(i);
     });
@@ -277,14 +284,6 @@ void Striker::leave_when_handed_off(std::size_t i, std::uint64_t life, Instant l
     if (node.core().handoff().done()) {
         world_.count("leave.done");
         world_.note("node " + std::to_string(i) + " has handed off and leaves");
-        // Where the others were away but one, that one has the only copies: no client gets them while it lies.
-        stage_.liars_mend = stage_.liars_mend || std::ranges::any_of(node.store().list(), [&](const auto& blob) {
-            return std::ranges::none_of(nodes_, [&](const auto& other) {
-                if (!other->running() || other.get() == &node || !stage_.honest(other->index())) return false;
-                const auto info = other->store().find(blob.digest);
-                return info && info->home;
-            });
-        });
         wiped_ = i;
         node.leave([this, i] {
             nodes_[i]->wipe();

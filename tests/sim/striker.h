@@ -35,6 +35,7 @@ class Striker {
     /// A new disk has not yet what the one before it had.
     [[nodiscard]] bool copying() const;
     [[nodiscard]] static bool takes_away(Fault fault);
+    void expect_old_answers();
     void split(Duration span);
     void switch_off(Duration span, bool dies);
     void lie(std::size_t i, Lie how);
