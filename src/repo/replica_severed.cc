@@ -1,4 +1,6 @@
 // Manifests that have lost the link of a blob to a delete that did not see them (repo/types.h, Severed).
+#include <algorithm>
+
 #include "repo/mesh.h"
 #include "repo/replica.h"
 #include "repo/values.h"
@@ -32,6 +34,10 @@ void Replica::look_at_manifest(const Row& row, const std::set<Digest>* only) {
     if (!manifest) return;
     auto value = ManifestValue::decode(row.value);
     if (!value) return;
+    const auto may_be_marked = [&](const Digest& blob) {
+        return value->marks.find(blob.hex().substr(0, ManifestValue::kMarkSize)) != std::string::npos;
+    };
+    if (!value->blobs && only != nullptr && std::ranges::none_of(*only, may_be_marked)) return;
     if (!value->blobs) value->blobs = marked_by(row.repository, value->marks);
     for (const Digest& blob : *value->blobs) {
         if (only != nullptr && !only->contains(blob)) continue;

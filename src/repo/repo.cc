@@ -77,8 +77,7 @@ struct Repo::Parts {
             }
         }
         if (const auto near = put.wall_ms == 0 ? Status{} : check_not_behind(mesh.wall_ms, put.wall_ms); !near) {
-            ++refused;
-            return answer(Answer::refused, 0, near.error().what);
+            return answer(Answer::refused, 0, near.error().what);  // not counted: it may just have been long on its way
         }
         if (replica.staged() + put.rows.size() > kStagedRowsMax) {
             return answer(Answer::refused, 0, "its disk is too slow, writes are queued up");

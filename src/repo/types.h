@@ -122,7 +122,7 @@ struct Stats {
     std::size_t shards_owned = 0;
     std::size_t shards_copying = 0;  // owned, not answered for yet
     std::size_t open_requests = 0;
-    std::uint64_t rows_refused = 0;  // from a clock that is too far off
+    std::uint64_t rows_refused = 0;  // from a clock too far ahead
 };
 
 /// Actions. Never to this node itself.

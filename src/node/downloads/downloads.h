@@ -64,9 +64,9 @@ class Downloads {
     void verify(const Digest& digest, OnVerified done);
     /// A reader found the file short or unreadable in the middle: looks at it, and withdraws what is bad.
     void suspect(const Digest& digest);
-    /// A client is sent the whole file. One whose own check fails asks again, so a blob that is asked for twice within
-    /// minutes is read back, one at a time and each at most once an hour.
-    void sends_whole(const Digest& digest);
+    /// A client at `host` asks for all of the blob. One whose own check fails asks again: a copy that one host asks for
+    /// twice within minutes is read back, one at a time and not again within the hour.
+    void asked_whole(const Digest& digest, std::string_view host);
     /// The peer `by` says that what it got of this blob does not hold: reads the file back, one at a time and each
     /// at most once in ten minutes, whoever says so how often.
     void doubted(const Digest& digest, NodeId by);
@@ -218,7 +218,7 @@ class Downloads {
     std::map<Digest, std::vector<OnVerified>> verifying_;
     Recent<Digest, Instant> doubted_{1024};
     Recent<Digest, Instant> suspected_{1024};
-    Recent<Digest, Instant> sent_whole_{1024};
+    Recent<std::string, Instant> asked_whole_{1024};  // by blob and host
     Recent<Digest, Instant> asked_again_{1024};
     std::deque<Digest> doubts_;  // to be read back; the first is
     std::unordered_map<StreamId, Stream> streams_;

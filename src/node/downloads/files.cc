@@ -107,9 +107,16 @@ void Downloads::suspect(const Digest& digest) {
     });
 }
 
-void Downloads::sends_whole(const Digest& digest) {
-    if (is_new_word(sent_whole_, digest, kRetryWithin) || doubts_.size() >= kDoubtsMax) return;
-    if (is_new_word(asked_again_, digest, kRetriedAgain)) read_back(digest);
+void Downloads::asked_whole(const Digest& digest, std::string_view host) {
+    if (!parts_.store.find(digest)) return;
+    const std::string who = std::string(as_text(digest.bytes())).append(host);
+    const Instant* before = asked_whole_.find(who);
+    const bool retries = before != nullptr && parts_.now() < *before + kRetryWithin;
+    asked_whole_.put(who, parts_.now());
+    // Places are left for the word of peers, which is more than a guess.
+    if (retries && doubts_.size() < kDoubtsMax / 2 && is_new_word(asked_again_, digest, kRetriedAgain)) {
+        read_back(digest);
+    }
 }
 
 /// Whoever says it how often, a blob is not read again and again.

@@ -34,7 +34,6 @@ Status Handoff::begin(std::function<bool()> busy) {
         return fail(Errc::unavailable, "no other member is known: nobody is there to take what this node keeps");
     }
     begun_ = true;
-    patient_until_ = parts_.now() + kWaitForAway;
     busy_ = std::move(busy);
     homes_.take_no_more();
     const Progress all = progress();
@@ -55,8 +54,12 @@ bool Handoff::alone() const {
 /// In a small mesh the copies and rows would be left to fewer nodes than there are in a moment.
 bool Handoff::expects_somebody() const {
     const auto counts = parts_.gossip.counts();
-    return parts_.now() < patient_until_ && counts.suspect + counts.stopping > 0 &&
-           counts.alive < std::max<std::size_t>(parts_.options.replicas, kOwnersPerShard);
+    if (counts.suspect + counts.stopping == 0) return false;
+    if (counts.alive >= std::max<std::size_t>(parts_.options.replicas, kOwnersPerShard)) return false;
+    return std::ranges::any_of(parts_.gossip.members(), [this](const Member& member) {
+        const bool away = member.state == MemberState::suspect || member.state == MemberState::stopping;
+        return away && parts_.now() < member.state_since + kWaitForAway;
+    });
 }
 
 /// What is kept for others, and what was pushed here and has no home yet.
@@ -70,8 +73,8 @@ void Handoff::collect() {
 void Handoff::on_deadline(Instant now) {
     if (now < due_) return;
     due_ = now + kStep;
-    if (!done_ && expects_somebody()) return;
-    if (now >= rows_due_ && parts_.repo.to_hand_over() > 0) {
+    const bool waits = !done_ && expects_somebody();
+    if (!waits && now >= rows_due_ && parts_.repo.to_hand_over() > 0) {
         rows_due_ = now + kRowsEvery;
         parts_.repo.hand_over(now, alone(), parts_.repo_out);
     }
@@ -79,7 +82,7 @@ void Handoff::on_deadline(Instant now) {
     const bool in_hand = homes_.busy() || (busy_ && busy_());  // may end as one more home
     if (left_.empty() && !in_hand) collect();
     const bool quiet = left_.empty() && !in_hand;
-    const bool all = quiet && parts_.repo.to_hand_over() == 0;
+    const bool all = quiet && !waits && parts_.repo.to_hand_over() == 0;
     const bool was_done = std::exchange(done_, all || mutant(Mutant::left_before_handed_off));
     if (done_ && !was_done) log::info("handoff.done", {{"blobs", handed_.size()}, {"bytes", handed_bytes_}});
     go_on();
@@ -108,7 +111,11 @@ void Handoff::on_copied(const Digest& digest, std::uint64_t size, const Copies& 
     const bool too_soon = copies.kept < parts_.options.replicas && expects_somebody();
     if (copies.enough() && copies.kept > 0 && left_.contains(digest) && !too_soon) return let_go(digest, size);
     open_.erase(digest);
-    if (!left_.contains(digest) || too_soon) return;
+    if (!left_.contains(digest)) return;
+    if (too_soon) {
+        later_[digest] = parts_.now() + 1s;
+        return;
+    }
     later_[digest] = parts_.now() + kTryAgain;
     waits_for_ = copies.missing.empty() ? "another member" : joined(copies.missing);
     log::warn("handoff.waits", {{"digest", digest.brief()}, {"for", waits_for_}});

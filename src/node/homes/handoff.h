@@ -57,7 +57,6 @@ class Handoff {
     bool done_ = false;
     Instant due_ = Instant::never();
     Instant rows_due_{};
-    Instant patient_until_{};
     std::map<Digest, std::uint64_t> left_;  // size
     std::set<Digest> open_;                 // of those: being copied
     std::map<Digest, Instant> later_;       // of those: that nobody took, until when they wait

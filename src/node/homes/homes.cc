@@ -267,7 +267,7 @@ void Homes::finish(std::map<Digest, Placing>::iterator at, bool late) {
         copies.promised = std::min(copies.promised, home.promised);
     }
     copies.missing = missing(placing);
-    if (const auto info = parts_.store.find(digest); info && info->home) {
+    if (const auto info = parts_.store.find(digest); info && info->home && copies.kept > 1) {
         auto& partners = partners_[digest] = {placing.named.begin(), placing.named.end()};
         for (const auto& [id, home] : placing.homes) partners.push_back(id);
     }
@@ -321,7 +321,7 @@ void Homes::on_message(NodeId from, const wire::NodeMessage& message) {
                                                    few = ask->few](Status status) {
             const auto asked = keeping_.extract({from, digest}).mapped();
             if (status && !is_kept) on_wanted(digest, few);
-            if (status) partners_.try_emplace(digest, std::vector{from});
+            if (status && parts_.options.replicas > 1) partners_.try_emplace(digest, std::vector{from});
             if (!status) {
                 log::warn("home.not_kept", {{"digest", digest.brief()}, {"why", describe(status.error())}});
             }

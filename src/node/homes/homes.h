@@ -85,7 +85,7 @@ class Homes {
         bool placing = false;     // copies are being made, or looked for
         std::size_t kept = 0;     // of those: homes that are known, this node included
         std::vector<std::string> waits_for;  // of those: who has not kept it, with what they said
-        bool too_few = false;     // counted in under_replicated()
+        bool too_few = false;     // when they were counted last
         std::optional<Instant> restore_at;  // this home lost its bytes, and looks for them again then
     };
     [[nodiscard]] State state_of(const Digest& digest) const;

@@ -50,7 +50,6 @@ void Service::send_file(r::BlobPlan plan, const Digest& digest, std::uint64_t si
         if (!here) return say(answer, cannot_send(here.error()));
         core_.downloads().open(digest, [this, plan, digest, size,
                                         answer](Result<std::shared_ptr<store::File>> file) {
-            if (file && plan.head.status == 200) core_.downloads().sends_whole(digest);
             if (file) return answer(ServiceAnswer{BlobAnswer{plan, digest, size, std::move(*file)}});
             if (file.error().code != Errc::not_found) return say(answer, cannot_send(file.error()));
             // Withdrawn: from a peer, then.

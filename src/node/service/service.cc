@@ -159,6 +159,7 @@ void Service::handle(r::Route route, const Client& client, OnAnswer answer) {
             } else if constexpr (std::is_same_v<T, r::DeleteManifest>) {
                 delete_manifest(ask, asker, std::move(answer));
             } else if constexpr (std::is_same_v<T, r::GetBlob>) {
+                if (!ask.head && ask.range.empty()) core_.downloads().asked_whole(ask.digest, client.host);
                 mirror_ != nullptr ? look_up(std::move(ask), sight_of(client), std::move(answer))
                                    : get_blob(std::move(ask), std::move(answer));
             } else if constexpr (std::is_same_v<T, r::DeleteBlob>) {

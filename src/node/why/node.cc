@@ -56,7 +56,7 @@ void why_node(const NodeFacts& node, Causes& causes) {
     if (node.rows_refused > 0) {
         causes.problem(cause::kClocksApart,
                        node.name + " has refused " + count_of(node.rows_refused, "row") +
-                           " of a clock over 10 s from its own: one of the clocks is wrong, and pushes "
+                           " stamped over 10 s ahead of its clock: one of the clocks is wrong, and pushes "
                            "that need both fail.",
                        "`fastreg doctor` compares the clocks of peers; set the wrong one right (NTP).")
             .with("rows", node.rows_refused);

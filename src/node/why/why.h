@@ -76,7 +76,7 @@ struct NodeFacts {
     std::size_t members = 0;               // others that are known and have not left
     std::size_t reachable = 0;             // of those
     std::vector<KnownNode> away;           // of those: the others, kAwayMax at most
-    std::uint64_t rows_refused = 0;        // of a clock that is too far from this node's
+    std::uint64_t rows_refused = 0;        // stamped by a clock too far ahead of this node's
     std::size_t downloads = 0;
     std::size_t downloads_max = 0;
     std::size_t blocks = 0;                // of the receive pool

@@ -308,8 +308,9 @@ TEST_CASE("the copy of a member that died and came back is not replaced") {
     node.kept_by(peer(2));
     node.pass(300s);
     meet(node.core, 2, 2);
-    node.pass(301s);
     CHECK(node.under_replicated() == 0);
+    node.pass(301s);  // and it is silent again
+    CHECK_FALSE(node.core.homes().state_of(node.digest).too_few);
 }
 
 TEST_CASE("a push with too few copies is not forgotten over a restart") {

@@ -388,7 +388,7 @@ TEST_CASE("why: a stamp of a clock that is ahead is refused, and counted") {
     row.hlc = (node.net.wall_ms() + 60'000) << 16U;
     row.writer = peer(2);
     node.core.on_frame(peer(2), wire::Purpose::directory, wire::encode(wire::RepoMessage{wire::RepoPut{9, {row}}}));
-    CHECK(tells(cause_of(node.why("a/b:v1"), "clocks_apart"), "has refused 1 row of a clock over 10 s from its own"));
+    CHECK(tells(cause_of(node.why("a/b:v1"), "clocks_apart"), "has refused 1 row stamped over 10 s ahead"));
 }
 
 TEST_CASE("why: a push fails since the clocks of two nodes are apart, and both say so") {
