@@ -131,10 +131,10 @@ bool Download::useful(const Neighbour& neighbour) const {
 }
 
 bool Download::has_source(Instant now) const {
-    // Who has a chunk has its links. One that gives none, and tells only of chunks that need them, may just say so.
+    // Who has a chunk has its links, and those that come count as progress. One that tells only of chunks that still
+    // need them may just say so; a whole copy alone has a reason to be late.
     const auto only_words = [&](const Neighbour& neighbour) {
-        const Duration patience = neighbour.complete ? time_to_hash(size_.value_or(0)) : kChainWithin;
-        if (!neighbour.owes_links(now, patience)) return false;
+        if (neighbour.complete && !neighbour.owes_links(now, time_to_hash(size_.value_or(0)))) return false;
         for (ChunkIndex i = neighbour.has.first_set(); trust_.usable(i); i = neighbour.has.first_set(i + 1)) {
             if (!have_.has(i)) return false;
         }

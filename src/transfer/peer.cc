@@ -55,6 +55,7 @@ void Peer::put_on_probation(Instant now, Duration until_next_trial) {
 }
 
 void Peer::quarantine(Instant now, const Options& options) {
+    if (quarantined(now)) return;  // what was on its way is of the same offence
     quarantine_span_ = quarantine_span_.count() == 0
                            ? options.quarantine_first
                            : std::min(quarantine_span_ * 2, options.quarantine_max);

@@ -183,6 +183,21 @@ TEST_CASE("a client that comes to a download without a source gets a try of its 
     CHECK(rig.all<Failed>().size() == 1);
 }
 
+TEST_CASE("downloaders that come and go with a chunk whose links nobody gives keep no download for ever") {
+    // Seed 35654: each counted as a source for a moment whenever it began anew, and the client got no answer.
+    CoreRig rig;
+    rig.start(false);
+    ChunkMap first(rig.grid.count());
+    first.set(0);
+    for (int time = 0; time < 3; ++time) {
+        rig.core.on_message(rig.now, node(1), wire::Interest{rig.digest, rig.grid.blob_size(), 0, 0}, rig.out);
+        rig.map(1, rig.grid.blob_size(), first);
+        rig.wait(4s);
+        rig.core.on_message(rig.now, node(1), wire::Done{rig.digest}, rig.out);
+    }
+    CHECK(rig.all<Failed>().size() == 1);
+}
+
 TEST_CASE("a liar that gives a chain and no chunk does not keep a pull from an honest holder") {
     // Its chain stood, the holder was shunned for chunks that did not fit it, and the pull waited for the liar.
     CoreRig rig;

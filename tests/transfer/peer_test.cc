@@ -49,11 +49,22 @@ TEST_CASE("quarantine doubles to its limit and an absolved peer is asked at once
     peer.quarantine(now, options);
     CHECK(peer.quarantined(now + 29s));
     CHECK_FALSE(peer.quarantined(now + 30s));
-    for (int i = 0; i < 8; ++i) peer.quarantine(now, options);
+    for (int i = 0; i < 8; ++i) {
+        now = peer.quarantined_until();
+        peer.quarantine(now, options);
+    }
     CHECK(peer.quarantined(now + 599s));
     CHECK_FALSE(peer.quarantined(now + 600s));
     peer.absolve();
     CHECK(peer.usable(now));
+}
+
+TEST_CASE("bad chunks of several blobs that were on their way together are one offence") {
+    // Seed 36182: the only holder was sound again after seconds, and nobody asked it for ten minutes.
+    Peer peer{NodeId{}};
+    const Instant now{1};
+    for (int i = 0; i < 6; ++i) peer.quarantine(now + i * 1ms, Options{});
+    CHECK(peer.usable(now + 30s));
 }
 
 TEST_CASE("p90 is near the slowest of the last sixteen chunks") {
