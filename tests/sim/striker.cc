@@ -26,8 +26,9 @@ void Striker::strike(Fault fault) {
     // which does not say whom it counts as an owner.
     const bool replaces = fault == Fault::wipe || fault == Fault::leave;
     if (replaces && (replacing() || network_.any_old())) return;
-    // Two seeds with new disks know of nobody else, and are a mesh of their own until the others dial them.
-    if (fault == Fault::leave && i < 2 && wiped_ == 1 - i && copying()) return;
+    // Two with new disks that meet nobody else are a mesh of their own until the others dial them.
+    if (fault == Fault::leave && copying()) return;
+    if (destroys(fault) && left_to_one()) return;
     if (fault == Fault::old_version && (replacing() || copying())) return;
     if (fault == Fault::wipe) {
         const bool away = !stage_.all_running() || network_.any_blocked() || world_.now() < flaps_until_;
@@ -309,6 +310,17 @@ bool Striker::replacing() {
     const bool there = nodes_[*leaver_]->running() && !nodes_[*leaver_]->core().handoff().begun();
     if (there && settled()) leaver_.reset();
     return leaver_.has_value();
+}
+
+bool Striker::left_to_one() const {
+    return stage_.handed_off && stage_.plan.replicas > 1 &&
+           std::ranges::any_of(clients_.blobs(), [&](const BlobTruth& blob) {
+               const auto is_home = [&](const auto& node) {
+                   const auto info = node->running() ? node->store().find(blob.digest) : std::nullopt;
+                   return info && info->home;
+               };
+               return blob.replicated && std::ranges::count_if(nodes_, is_home) < 2;
+           });
 }
 
 bool Striker::copying() const {

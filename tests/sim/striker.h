@@ -32,6 +32,8 @@ class Striker {
     [[nodiscard]] bool settled() const;
     /// A member leaves, or the one in its place is not known to all.
     [[nodiscard]] bool replacing();
+    /// A node has handed off to those who were there, and some blob has not its second home yet.
+    [[nodiscard]] bool left_to_one() const;
     /// A new disk has not yet what the one before it had.
     [[nodiscard]] bool copying() const;
     [[nodiscard]] static bool takes_away(Fault fault);
