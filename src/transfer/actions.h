@@ -111,6 +111,8 @@ struct Completed {
     std::uint64_t size = 0;
     Chain chain;
     std::vector<SourceShare> sources;
+    /// Some chunks were here before. Links between those are just somebody's word in `chain`: the store has its own.
+    bool resumed = false;
 };
 
 /// The download ended without the blob; the partial file may be kept for a resume.

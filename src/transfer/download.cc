@@ -76,6 +76,7 @@ void Download::on_opened(Instant now, const Status& status, ChunkMap have, Outbo
         for (ChunkIndex i = have.first_set(); i < have.count(); i = have.first_set(i + 1)) have_.set(i);
     }
     opened_ = true;
+    resumed_ = have_.set_count() != 0;
     for (ChunkIndex i = have_.first_set(); i < have_.count(); i = have_.first_set(i + 1)) {
         picker_.close(i);
     }
@@ -92,7 +93,7 @@ void Download::finish_if_complete(Outbox& out) {
     const ByteView links = trust_.links();
     auto chain = Chain::from_bytes(digest_.alg, grid_, Bytes(links.begin(), links.end()));
     FR_ASSERT(chain.has_value());  // the grid and the length are our own
-    Completed done{digest_, *size_, *std::move(chain), {}};
+    Completed done{digest_, *size_, *std::move(chain), {}, resumed_};
     for (const auto& [source, share] : shares_) done.sources.push_back(share);
     while (!requests_.all().empty()) cancel_request(requests_.all().front(), out);
     settle_disputes(out);

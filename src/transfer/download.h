@@ -228,6 +228,7 @@ class Download {
     std::map<NodeId, std::uint64_t> size_claims_;
     ChunkGrid grid_;
     bool opened_ = false;
+    bool resumed_ = false;  // with chunks that were verified under other links, maybe
     bool over_ = false;
     ChunkMap have_;
     std::optional<Chain> stored_chain_;

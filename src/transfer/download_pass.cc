@@ -44,6 +44,7 @@ void Download::keep(Instant now, const ChunkMap& have, Outbox& out) {
     }
     while (!requests_.all().empty()) cancel_request(requests_.all().front(), out);
     window_ = 0;
+    resumed_ = true;
     held_.clear();
     passed_ = limbo_passed_ = ChunkMap();
     for (ChunkIndex i = 0; i < grid_.count(); ++i) {

@@ -113,8 +113,7 @@ void Transfer::Impl::announce_whole(const Download& download, std::uint64_t size
 void Transfer::Impl::keep_chains(const Outbox& out, std::size_t from) {
     for (std::size_t i = from; i < out.size(); ++i) {
         const auto* done = std::get_if<Completed>(&out[i]);
-        // One under which no chunk came is somebody's word: the store has its own.
-        if (done != nullptr && !done->sources.empty()) chains.keep(done->digest, done->chain);
+        if (done != nullptr && !done->resumed) chains.keep(done->digest, done->chain);
     }
 }
 

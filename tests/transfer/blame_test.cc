@@ -198,6 +198,28 @@ TEST_CASE("downloaders that come and go with a chunk whose links nobody gives ke
     CHECK(rig.all<Failed>().size() == 1);
 }
 
+TEST_CASE("links between chunks that were here before are not handed on as this node's own") {
+    // Seed 52241: a forged one was never tried, the blob was right, and this node was named for the liar's chain.
+    for (const bool resumed : {false, true}) {
+        CAPTURE(resumed);
+        CoreRig rig;
+        ChunkMap before(rig.grid.count());
+        for (ChunkIndex i = 3; resumed && i < 6; ++i) before.set(i);
+        rig.start(false, before);
+        rig.source(1);
+        const ByteView links = rig.chain.bytes();
+        rig.core.on_message(rig.now, node(1),
+                            wire::ChainPage{rig.digest, rig.grid.blob_size(), 0, Bytes(links.begin(), links.end())},
+                            rig.out);
+        rig.finish();
+        REQUIRE(rig.all<Completed>().size() == 1);
+        rig.store.size = rig.grid.blob_size();
+        rig.core.on_complete_blob(rig.now, rig.digest, rig.grid.blob_size(), rig.out);
+        rig.core.on_message(rig.now, node(2), wire::ChainRequest{rig.digest, rig.grid.blob_size(), 0}, rig.out);
+        CHECK(rig.all<NeedChain>().size() == (resumed ? 1 : 0));
+    }
+}
+
 TEST_CASE("a liar that gives a chain and no chunk does not keep a pull from an honest holder") {
     // Its chain stood, the holder was shunned for chunks that did not fit it, and the pull waited for the liar.
     CoreRig rig;
