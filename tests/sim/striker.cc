@@ -31,7 +31,7 @@ void Striker::strike(Fault fault) {
     if (destroys(fault) && left_to_one()) return;
     if (fault == Fault::old_version && (replacing() || copying())) return;
     if (fault == Fault::wipe) {
-        const bool away = !stage_.all_running() || network_.any_blocked() || world_.now() < flaps_until_;
+        const bool away = somebody_away();
         if (nodes_.size() == 3 && away) {
             world_.after(1s, [this, fault] { strike(fault); });
             return;
@@ -285,6 +285,8 @@ void Striker::leave_when_handed_off(std::size_t i, std::uint64_t life, Instant l
     if (node.core().handoff().done()) {
         world_.count("leave.done");
         world_.note("node " + std::to_string(i) + " has handed off and leaves");
+        // The one in its place may meet only that one, and take its word.
+        if (nodes_.size() == 3 && somebody_away()) expect_old_answers();
         wiped_ = i;
         node.leave([this, i] {
             nodes_[i]->wipe();
@@ -299,6 +301,10 @@ void Striker::leave_when_handed_off(std::size_t i, std::uint64_t life, Instant l
         return;
     }
     world_.after(200ms, [this, i, life, late] { leave_when_handed_off(i, life, late); });
+}
+
+bool Striker::somebody_away() const {
+    return !stage_.all_running() || network_.any_blocked() || world_.now() < flaps_until_;
 }
 
 bool Striker::settled() const {

@@ -29,6 +29,7 @@ class Striker {
     void forge_turn(std::size_t i, std::uint64_t life, const wire::Claim& ghost);
     /// Its disk is thrown away; another node starts in its place. One that nobody takes from is started anew.
     void leave_when_handed_off(std::size_t i, std::uint64_t life, Instant late);
+    [[nodiscard]] bool somebody_away() const;
     [[nodiscard]] bool settled() const;
     /// A member leaves, or the one in its place is not known to all.
     [[nodiscard]] bool replacing();
