@@ -62,6 +62,8 @@ void Invariants::on_sent(std::size_t node, const wire::TransferMessage& message)
     if (have == nullptr) return;
     const auto status = nodes_[node]->core().transfer().status(have->digest);
     if (!status || nodes_[node]->store().find(have->digest)) return;
+    // Its disk has failed since this was said: the map that takes it back is on its way behind it.
+    if (nodes_[node]->core().downloads().passing().streams > 0 && status->chunks.set_count() == 0) return;
     for (const ChunkIndex chunk : have->chunks) {
         if (chunk < status->chunks.count() && status->chunks.has(chunk)) continue;
         world_.broken("node " + std::to_string(node) + " tells of chunk " + std::to_string(chunk) +

@@ -133,6 +133,23 @@ TEST_CASE("a disk that fills up in the middle of a download ends it no more") {
     for (const auto& gone : rig.all<LetGo>()) CHECK(gone.chunk != asked[0].chunk);
 }
 
+TEST_CASE("chunks that were told of just as the disk failed are taken back by the next word") {
+    CoreRig rig;
+    rig.start();
+    rig.source(1);
+    rig.core.on_message(rig.now, node(2), wire::Interest{rig.digest, rig.grid.blob_size(), 0, 0}, rig.out);
+    rig.arrive(rig.all<FetchChunk>().front());
+    rig.arrive(rig.all<FetchChunk>().back(), ChunkOutcome::disk_error);
+    rig.wait(60ms);
+    REQUIRE_FALSE(rig.sent<wire::Have>().empty());
+    rig.out.clear();
+    rig.core.pass(rig.now, rig.digest, ChunkMap(rig.grid.count()), 4, rig.out);
+    const auto maps = rig.sent<wire::Map>();
+    const auto told = std::ranges::find_if(maps, [](const auto& map) { return map.first == node(2); });
+    REQUIRE(told != maps.end());
+    CHECK(told->second.chunks.set_count() == 0);
+}
+
 TEST_CASE("there is room after all: the download is one like any other, and peers hear of it") {
     Passing rig;
     const std::uint64_t at = rig.read_on(0, 10 * kChunkSizeMin);
