@@ -140,16 +140,15 @@ class Ending {
 
     /// A node hands off to those who are there, and that may be a single one: no client gets a blob while it lies.
     [[nodiscard]] bool left_to_a_liar() const {
-        return stage_.handed_off && std::ranges::any_of(clients_.blobs(), [&](const BlobTruth& blob) {
-            std::size_t homes = 0, honest = 0;
-            for (const auto& node : nodes_) {
-                const auto info = node->store().find(blob.digest);
-                if (!info || !info->home) continue;
-                ++homes;
-                if (stage_.honest(node->index())) ++honest;
-            }
-            return homes > 0 && honest == 0;
-        });
+        std::set<Digest> homeless;
+        for (const auto& node : nodes_) {
+            for (const auto& home : node->store().homes()) homeless.insert(home.digest);
+        }
+        for (const auto& node : nodes_) {
+            if (!stage_.honest(node->index())) continue;
+            for (const auto& home : node->store().homes()) homeless.erase(home.digest);
+        }
+        return stage_.handed_off && !homeless.empty();
     }
 
     void mend_liars() {
