@@ -40,12 +40,13 @@ Replica::Accepted Replica::accept(std::vector<Row> rows, const Waiter& waiter, O
     for (auto& row : rows) {
         const Key key{row.repository, row.key};
         if (const Row* known = find(key); known != nullptr && !row.newer_than(*known)) {
-            if (known->newer_than(row)) result.newest = std::max(result.newest, known->hlc);
+            // Not only when it is newer: a writer that has started anew may give a stamp for the second time.
+            if (*known != row) result.newest = std::max(result.newest, known->hlc);
             continue;
         }
         const auto [staged, added] = staged_.try_emplace(key, row);
         if (!added && row.newer_than(staged->second)) staged->second = row;
-        if (staged->second.newer_than(row)) {
+        if (staged->second != row) {
             result.newest = std::max(result.newest, staged->second.hlc);
         }
         // The winner, even when it is on its way already: an older row must not reach the disk last.

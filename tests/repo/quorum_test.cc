@@ -309,6 +309,22 @@ TEST_CASE("a later write wins although its node's clock is behind") {
     }
 }
 
+TEST_CASE("a node that gives a stamp again after its restart is told so, and its later write wins") {
+    // Seed 91034: the owners took the second value for the first, which they had, and said that it was stored.
+    Net net(7);
+    for (std::uint64_t n = 0; n < 5; ++n) net.start(n);
+    net.run_for(1s);
+    const auto writer = outsider(net, "app");
+    const auto then = static_cast<std::int64_t>(net.wall(net.at(writer)));
+    REQUIRE(net.put(writer, "app", {set("t/v", "first")}).has_value());
+    net.kill(writer);
+    net.start(writer);
+    net.run_for(1s);
+    net.at(writer).skew_ms = then - static_cast<std::int64_t>(net.wall(net.at(writer)));
+    REQUIRE(net.put(writer, "app", {set("t/v", "second")}).has_value());
+    for (std::uint64_t n = 0; n < 5; ++n) CHECK(net.value(n, "app", "t/v") == "second");
+}
+
 TEST_CASE("a clock far ahead is refused, both clocks named") {
     // One such row could not be overwritten by anybody for as long as the clock is ahead.
     Net net(8);
