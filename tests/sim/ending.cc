@@ -140,15 +140,15 @@ class Ending {
 
     /// A node hands off to those who are there, and that may be a single one: no client gets a blob while it lies.
     [[nodiscard]] bool left_to_a_liar() const {
-        std::set<Digest> homeless;
+        std::set<Digest> only_on_liars;
         for (const auto& node : nodes_) {
-            for (const auto& home : node->store().homes()) homeless.insert(home.digest);
+            for (const auto& home : node->store().homes()) only_on_liars.insert(home.digest);
         }
         for (const auto& node : nodes_) {
             if (!stage_.honest(node->index())) continue;
-            for (const auto& home : node->store().homes()) homeless.erase(home.digest);
+            for (const auto& home : node->store().homes()) only_on_liars.erase(home.digest);
         }
-        return stage_.handed_off && !homeless.empty();
+        return stage_.handed_off && !only_on_liars.empty();
     }
 
     void mend_liars() {

@@ -11,16 +11,6 @@ bool start_beside(SmallMesh& mesh, std::size_t node, std::size_t seed) {
     return mesh.nodes[node]->start({mesh.nodes[seed]->gossip()});
 }
 
-/// Of the first blob that was pushed, among those who run.
-std::vector<std::size_t> homes_in(SmallMesh& mesh) {
-    std::vector<std::size_t> homes;
-    for (const auto& node : mesh.nodes) {
-        const auto info = node->running() ? node->store().find(mesh.clients.blobs()[0].digest) : std::nullopt;
-        if (info && info->home) homes.push_back(node->index());
-    }
-    return homes;
-}
-
 }  // namespace
 
 TEST_CASE("of three nodes one missed a tag, one is away and one has a new disk: the tag comes back with the second") {
@@ -60,7 +50,7 @@ TEST_CASE("a node leaves while another is away: the one that is there has all, a
     SmallMesh mesh(1, 3);
     REQUIRE(mesh.start_all());
     REQUIRE(mesh.push(0));
-    const std::size_t stays = homes_in(mesh).back(), away = 3 - stays;
+    const std::size_t stays = mesh.homes().back(), away = 3 - stays;
     mesh.nodes[away]->stop([] {});
     mesh.world.run_for(5s);
     REQUIRE(mesh.nodes[0]->core().hand_off());
@@ -68,11 +58,11 @@ TEST_CASE("a node leaves while another is away: the one that is there has all, a
     REQUIRE(mesh.nodes[0]->core().handoff().done());
     mesh.nodes[0]->leave([] {});
     mesh.world.run_for(5s);
-    CHECK(homes_in(mesh) == std::vector{stays});
+    CHECK(mesh.homes() == std::vector{stays});
     CHECK(mesh.nodes[stays]->core().homes().under_replicated() > 0);
     REQUIRE(start_beside(mesh, away, stays));
     mesh.world.run_for(60s);
-    CHECK(homes_in(mesh).size() == 2);
+    CHECK(mesh.homes().size() == 2);
     CHECK(mesh.nodes[stays]->core().homes().under_replicated() == 0);
     CHECK_FALSE(mesh.world.failure());
 }

@@ -227,15 +227,7 @@ TEST_CASE("of three copies any two are lost at once: the image is whole, is coun
         SmallMesh mesh(survivor + 1, 6, 3);
         REQUIRE(mesh.start_all());
         REQUIRE(mesh.push(0));
-        const auto homes = [&] {
-            std::vector<std::size_t> all;
-            for (const auto& node : mesh.nodes) {
-                const auto info = node->running() ? node->store().find(mesh.clients.blobs()[0].digest) : std::nullopt;
-                if (info && info->home) all.push_back(node->index());
-            }
-            return all;
-        };
-        const auto before = homes();
+        const auto before = mesh.homes();
         REQUIRE(before.size() == 3);
         for (const std::size_t i : before) {
             if (i != before[survivor]) mesh.nodes[i]->power_cut();
@@ -246,7 +238,7 @@ TEST_CASE("of three copies any two are lost at once: the image is whole, is coun
             if (node->running()) CHECK(mesh.pull_all_at_last(node->index()));
         }
         mesh.world.run_for(620s);
-        CHECK(homes().size() == 3);
+        CHECK(mesh.homes().size() == 3);
         CHECK(mesh.nodes[before[survivor]]->core().homes().under_replicated() == 0);
         CHECK_FALSE(mesh.world.failure());
     }
@@ -263,11 +255,7 @@ TEST_CASE("a node leaves while another one restarts: it waits, and both others h
     SmallMesh mesh(1, 3);
     REQUIRE(mesh.start_all());
     REQUIRE(mesh.push(0));
-    const auto is_home = [&](std::size_t i) {
-        const auto info = mesh.nodes[i]->store().find(mesh.clients.blobs()[0].digest);
-        return info && info->home;
-    };
-    const std::size_t other = is_home(1) ? 1 : 2, restarts = 3 - other;
+    const std::size_t other = mesh.homes().back(), restarts = 3 - other;
     mesh.nodes[restarts]->stop([] {});
     mesh.world.run_for(1s);
     mesh.tag(0, 1s);
@@ -279,7 +267,7 @@ TEST_CASE("a node leaves while another one restarts: it waits, and both others h
     REQUIRE(mesh.nodes[restarts]->start({mesh.nodes[other]->gossip()}));
     for (int step = 0; step < 5'000 && !handoff.done(); ++step) mesh.world.run_for(1ms);
     REQUIRE(handoff.done());
-    CHECK((is_home(other) && is_home(restarts)));
+    CHECK(mesh.homes() == std::vector<std::size_t>{1, 2});
     CHECK(mesh.nodes[restarts]->core().repo().holds(kStoryRepo, repo::tag_key("v1")));
     CHECK_FALSE(mesh.world.failure());
 }

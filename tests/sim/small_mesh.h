@@ -47,6 +47,15 @@ struct SmallMesh {
         }
         return owners;
     }
+    /// Of the first blob that was pushed, among those who run.
+    std::vector<std::size_t> homes() {
+        std::vector<std::size_t> all;
+        for (const auto& node : nodes) {
+            const auto info = node->running() ? node->store().find(clients.blobs()[0].digest) : std::nullopt;
+            if (info && info->home) all.push_back(node->index());
+        }
+        return all;
+    }
     void tag(std::size_t i, Duration span) {
         clients.set_tag(i, kStoryRepo, "v1", false);
         world.run_for(span);
