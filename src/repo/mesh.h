@@ -33,6 +33,8 @@ struct Mesh {
     /// acknowledged, as two of three, the other one may not have yet.
     Instant both_until{};
     std::map<NodeId, std::uint64_t> counted;  // candidates, as another one counts them
+    /// It knows of nobody else, and had no row when one spoke to it as to an owner: it is no mesh of its own.
+    bool newcomer = false;
 
     /// Owners that must answer a read.
     [[nodiscard]] std::size_t voices_of_read(std::size_t owners) const {

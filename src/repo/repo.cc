@@ -149,6 +149,7 @@ void Repo::on_message(Instant now, std::uint64_t wall_ms, const NodeId& from,
     auto& p = *parts_;
     if (from == p.mesh.self) return;
     p.note_time(now, wall_ms, out);
+    if (p.mesh.table.candidates().size() <= 1 && p.replica.rows() == 0) p.mesh.newcomer = true;
     struct Visitor {
         Parts& p;
         Instant now;

@@ -98,7 +98,7 @@ void Sync::on_owner_changes(Instant now, const std::vector<OwnerChange>& changes
         if (added || !owned.right.firm()) {
             // Who was alone until now may have been alone only because it had met nobody yet.
             const bool alone = was_mine && change.before.size() == 1;
-            if (alone && owned.right.ready() && replica_.rows() > 0) owned.right.keep();
+            if (alone && owned.right.ready() && replica_.rows() > 0 && !mesh_.newcomer) owned.right.keep();
             begin(now, shard, owned, change.before);
             continue;
         }
@@ -110,6 +110,7 @@ void Sync::on_owner_changes(Instant now, const std::vector<OwnerChange>& changes
         remembered_.clear();
         absence_.drop_unless([&](const ShardId shard) { return owned_.contains(shard) || replica_.holds(shard); });
     }
+    if (mesh_.table.candidates().size() > 1) mesh_.newcomer = false;
     if (doubts_.empty() && absence_.may_be_too_long(mesh_)) doubt_all(now);
     ask_who_was_there(now);
     step(now, out);

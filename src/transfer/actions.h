@@ -64,6 +64,7 @@ struct CancelServe {
 /// Ask the directory who has it (intent "download"); answer on_holders() or on_lookup_failed().
 struct LookUp {
     Digest digest;
+    bool in_vain = false;  // those that it named so far have given nothing for a while
 };
 
 /// Make or find the partial file; answer on_opened().

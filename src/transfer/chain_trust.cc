@@ -44,11 +44,7 @@ bool ChainTrust::add_own(ChunkIndex chunk, ByteView end_link) {
     const std::size_t at = chunk * link_;
     if (end_link.size() != link_ || at >= whole_size_ || at > adopted_.size()) return true;
     if (refuted_by(chunk, end_link)) {
-        for (const auto& [giver, authority] : givers_) caught_.insert(giver);
-        std::erase_if(claims_, [&](const Claim& claim) { return caught_.contains(claim.giver); });
-        givers_.clear();
-        adopted_.resize(own_size_);
-        ++generation_;
+        give_up(givers_);
         append_own(end_link);
         return false;
     }
@@ -68,7 +64,7 @@ void ChainTrust::append_own(ByteView end_link) {
 }
 
 void ChainTrust::on_links(const NodeId& giver, bool authority, std::size_t offset, ByteView links) {
-    if (whole() || caught_.contains(giver)) return;
+    if (whole() || !may_give(giver, authority)) return;
     auto claim = std::ranges::find(claims_, giver, &Claim::giver);
     if (claim == claims_.end()) {
         if (claims_.size() >= kClaimsMax) {
@@ -110,12 +106,21 @@ ByteView ChainTrust::end_of(ChunkIndex chunk) const {
 }
 
 void ChainTrust::drop(const std::map<NodeId, bool>& caught) {
-    for (const auto& [giver, authority] : caught) caught_.insert(giver);
+    give_up(caught);
+    adopt();
+}
+
+void ChainTrust::give_up(const std::map<NodeId, bool>& caught) {
+    for (const auto& [giver, authority] : caught) caught_[giver] |= authority;
+    std::erase_if(claims_, [&](const Claim& claim) { return caught.contains(claim.giver); });
     givers_.clear();
     adopted_.resize(own_size_);
-    std::erase_if(claims_, [&](const Claim& claim) { return caught_.contains(claim.giver); });
     ++generation_;
-    adopt();
+}
+
+bool ChainTrust::may_give(const NodeId& giver, bool authority) const {
+    const auto caught = caught_.find(giver);
+    return caught == caught_.end() || (authority && !caught->second);
 }
 
 bool ChainTrust::contradicted(bool by_authority) const {

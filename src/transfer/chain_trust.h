@@ -5,7 +5,6 @@
 
 #include <cstdint>
 #include <map>
-#include <set>
 #include <vector>
 
 #include "base/bytes.h"
@@ -28,11 +27,12 @@ class ChainTrust {
     [[nodiscard]] bool refuted_by(ChunkIndex chunk, ByteView end_link) const;
 
     /// Links of a claim from byte `offset` on; ignored unless they continue what this giver said, or
-    /// the giver was caught. `authority`: adopted without a second voice.
+    /// the giver may not give. `authority`: adopted without a second voice.
     void on_links(const NodeId& giver, bool authority, std::size_t offset, ByteView links);
     /// The byte from which this giver is to be asked on: the first, when it has become an authority since it spoke.
     [[nodiscard]] std::size_t known_from(const NodeId& giver, bool authority) const;
-    [[nodiscard]] bool may_give(const NodeId& giver) const { return !caught_.contains(giver); }
+    /// Not one that was caught; but who only passed links on may have been deceived, and is heard once it vouches.
+    [[nodiscard]] bool may_give(const NodeId& giver, bool authority) const;
     /// False when the links of another node that only passes them on would push out those of an earlier one.
     [[nodiscard]] bool has_room() const { return claims_.size() < kClaimsMax; }
     /// Chunks before this index can be checked; the grid's count when the chain is whole.
@@ -50,7 +50,7 @@ class ChainTrust {
 
     /// Who gave the adopted links, and whether as an authority; empty when they are own.
     [[nodiscard]] const std::map<NodeId, bool>& givers() const { return givers_; }
-    /// Gives up the adopted chain. Those `caught` are not heard again; another claim may be adopted.
+    /// Gives up the adopted chain. For those `caught` see may_give(); another claim may be adopted.
     void drop(const std::map<NodeId, bool>& caught);
     /// A claim differs from the adopted links, which are not whole.
     [[nodiscard]] bool contradicted(bool by_authority) const;
@@ -69,6 +69,7 @@ class ChainTrust {
     };
     static constexpr std::size_t kClaimsMax = 4;
 
+    void give_up(const std::map<NodeId, bool>& caught);
     void adopt();
     void append_own(ByteView end_link);
     void extend(ByteView links);
@@ -80,7 +81,7 @@ class ChainTrust {
     Bytes adopted_;
     std::size_t own_size_ = 0;
     std::map<NodeId, bool> givers_;
-    std::set<NodeId> caught_;
+    std::map<NodeId, bool> caught_;  // and whether as an authority
     std::vector<Claim> claims_;
     std::uint32_t generation_ = 0;
 };

@@ -82,7 +82,7 @@ void Download::on_not_here(Instant now, const NodeId& from, const wire::NotHere&
         }
     }
     swarm_.note(from, Said::not_here);
-    out.push_back(WrongHint{digest_, from});
+    if (!swarm_.guessed(from)) out.push_back(WrongHint{digest_, from});
     remove_neighbour(now, from, kRedialNotHere, out);
 }
 

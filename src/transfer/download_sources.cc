@@ -7,6 +7,8 @@
 namespace fastreg::transfer {
 namespace {
 
+constexpr Duration kInVain = 2s;  // without a source; it leaves time to try others before the download is given up
+
 /// A whole copy that has lost its links hashes its file for them, maybe behind other files and on a slow disk.
 Duration time_to_hash(std::uint64_t size) {
     constexpr std::uint64_t kBytesPerSecond = 20'000'000;
@@ -16,7 +18,7 @@ Duration time_to_hash(std::uint64_t size) {
 }  // namespace
 
 void Download::look_up(Instant now, Outbox& out) {
-    out.push_back(LookUp{digest_});
+    out.push_back(LookUp{digest_, now >= alive_at_ + kInVain});
     next_lookup_ = now + context_.options.lookup_max;  // should the answer get lost
 }
 
@@ -33,7 +35,7 @@ void Download::on_holders(Instant now, std::optional<std::uint64_t> size,
 }
 
 void Download::on_holder(const Holder& holder) {
-    if (!over_ && holder.node != context_.self) swarm_.on_candidate(holder.node, holder.complete);
+    if (!over_ && holder.node != context_.self) swarm_.on_candidate(holder.node, holder.complete, holder.guessed);
 }
 
 void Download::on_others(const std::vector<NodeId>& nodes) {
@@ -133,8 +135,9 @@ bool Download::useful(const Neighbour& neighbour) const {
 bool Download::has_source(Instant now) const {
     // Who has a chunk has its links, and those that come count as progress. One that tells only of chunks that still
     // need them may just say so; a whole copy alone has a reason to be late.
-    const auto only_words = [&](const Neighbour& neighbour) {
-        if (neighbour.complete && !neighbour.owes_links(now, time_to_hash(size_.value_or(0)))) return false;
+    const auto only_words = [&](const NodeId& node, const Neighbour& neighbour) {
+        const bool late = neighbour.owes_links(now, time_to_hash(size_.value_or(0)));
+        if (neighbour.complete && !late && trust_.may_give(node, true)) return false;
         for (ChunkIndex i = neighbour.has.first_set(); trust_.usable(i); i = neighbour.has.first_set(i + 1)) {
             if (!have_.has(i)) return false;
         }
@@ -143,7 +146,7 @@ bool Download::has_source(Instant now) const {
     return std::ranges::any_of(swarm_.all(), [&](const auto& entry) {
         const Peer* peer = context_.find_peer(entry.first);
         if (peer != nullptr && (peer->on_probation() || peer->quarantined(now))) return false;
-        return entry.second.answered && useful(entry.second) && !only_words(entry.second);
+        return entry.second.answered && useful(entry.second) && !only_words(entry.first, entry.second);
     });
 }
 

@@ -17,13 +17,21 @@ bool has_stopped(Said said) {
 }
 }  // namespace
 
-void Swarm::on_candidate(const NodeId& node, bool complete) {
+void Swarm::on_candidate(const NodeId& node, bool complete, bool guessed) {
     const auto it = candidates_.find(node);
     if (it != candidates_.end()) {
         it->second.complete = it->second.complete || complete;
+        it->second.named = it->second.named || !guessed;
         return;
     }
-    if (candidates_.size() < kCandidatesMax) candidates_[node].complete = complete;
+    if (candidates_.size() < kCandidatesMax) candidates_[node] = {.complete = complete, .named = !guessed};
+}
+
+bool Swarm::guessed(const NodeId& node) const {
+    const auto candidate = candidates_.find(node);
+    if (candidate == candidates_.end() || candidate->second.named || candidate->second.banned) return false;
+    const auto neighbour = neighbours_.find(node);
+    return neighbour == neighbours_.end() || !neighbour->second.answered;
 }
 
 std::vector<NodeId> Swarm::dial(Instant now, Context& context) {
@@ -130,6 +138,7 @@ void Swarm::note(const NodeId& node, Said said) {
 std::vector<PeerSaid> Swarm::said() const {
     std::vector<PeerSaid> all;
     for (const auto& [node, candidate] : candidates_) {
+        if (guessed(node)) continue;
         Said said = candidate.banned ? Said::refused : candidate.said;
         if (const auto at = neighbours_.find(node); at != neighbours_.end()) {
             // One that was lost is asked again, and is told of as lost until a chunk comes from it.
@@ -189,7 +198,7 @@ std::size_t Swarm::far_count() const {
 std::vector<NodeId> Swarm::near_downloaders(const Context& context) const {
     std::vector<NodeId> nodes;
     for (const auto& [node, candidate] : candidates_) {
-        if (candidate.banned || has_stopped(candidate.said)) continue;
+        if (candidate.banned || has_stopped(candidate.said) || guessed(node)) continue;
         if (context.near(node) && !is_seed(node, candidate)) nodes.push_back(node);
     }
     return nodes;

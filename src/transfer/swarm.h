@@ -41,8 +41,10 @@ struct Neighbour {
 
 class Swarm {
   public:
-    /// A holder, by the directory or by a busy node's word.
-    void on_candidate(const NodeId& node, bool complete);
+    /// A holder, by the directory or by a busy node's word; or `guessed`, by nobody's.
+    void on_candidate(const NodeId& node, bool complete, bool guessed = false);
+    /// Nobody has named it, and it has not said that it has anything.
+    [[nodiscard]] bool guessed(const NodeId& node) const;
     /// Whom to dial now; each becomes a neighbour that has not answered.
     [[nodiscard]] std::vector<NodeId> dial(Instant now, Context& context);
     /// A whole copy that had no place for a neighbour, and may be asked for a chunk all the same.
@@ -59,7 +61,7 @@ class Swarm {
 
     /// What it said, or did not say, last; for those who ask why.
     void note(const NodeId& node, Said said);
-    /// Of everybody that could be a source; those that answer first.
+    /// Of everybody that could be a source, but for guesses; those that answer first.
     [[nodiscard]] std::vector<PeerSaid> said() const;
 
     [[nodiscard]] Neighbour* find(const NodeId& node);
@@ -91,6 +93,7 @@ class Swarm {
         Instant not_before{};
         unsigned failures = 0;
         Said said = Said::not_asked;
+        bool named = true;
     };
     [[nodiscard]] std::size_t dialled() const;
     [[nodiscard]] bool is_seed(const NodeId& node, const Candidate& candidate) const;

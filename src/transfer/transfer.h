@@ -32,6 +32,7 @@ using ReaderId = std::uint64_t;
 struct Holder {
     NodeId node;
     bool complete = false;
+    bool guessed = false;  // nobody named it: if it has nothing, nobody is told, and explain() leaves it out
 };
 
 /// How a FetchChunk ended.

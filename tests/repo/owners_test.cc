@@ -431,6 +431,32 @@ TEST_CASE("a node that has met less than half of its mesh does not speak for it"
     CHECK(answers_newcomer());
 }
 
+TEST_CASE("a new node that was given a row before it knew of anybody does not answer as a mesh of its own") {
+    // Seed 94579: it then heard of one member that did not answer, and said that an acknowledged tag was not there.
+    Repo core(node_id(0), 1, {}, Rng(1));
+    const std::uint64_t wall = 1'700'000'000'000;
+    const Instant now{1'000'000'000};
+    Outbox out;
+    core.load(wall, {});
+    const auto tell = [&](std::uint64_t n) {
+        Member member;
+        member.id = node_id(n);
+        member.boot_epoch = 1;
+        core.on_member(now, member, out);
+    };
+    tell(0);
+    wire::RepoPut put;
+    put.rows.push_back({"app", "t/v1", {}, wall << 16U, node_id(4), false});
+    core.on_message(now, wall, node_id(4), put, out);
+    for (const Action& action : std::exchange(out, {})) {
+        if (const auto* persist = std::get_if<Persist>(&action)) core.on_persisted(now, persist->token, {}, out);
+    }
+    REQUIRE(core.stats().rows == 1);
+    tell(1);
+    core.on_unreachable(now, node_id(1), out);
+    CHECK(core.stats().shards_copying == core.stats().shards_owned);
+}
+
 TEST_CASE("a peer that answers nonsense is not believed and does not stop a read") {
     Net net(9);
     for (std::uint64_t n = 0; n < 3; ++n) net.start(n);

@@ -3,6 +3,7 @@
 
 #include "tests/sim/losses_story.h"
 #include "tests/sim/small_mesh.h"
+#include "tests/sim/striker.h"
 #include "tests/support/seeds.h"
 
 namespace fastreg::sim {
@@ -376,6 +377,28 @@ TEST_CASE("a blob whose three owners in the directory die together is found all 
         CHECK(pulled == true);
         CHECK_FALSE(mesh.world.failure());
     }
+}
+
+TEST_CASE("a newcomer finds a blob whose homes take dead members for the owners in the directory") {
+    // Seed 93491: it is told of the living alone, and asked owners to whom nobody had announced anything.
+    SmallMesh mesh(1, 5);
+    const auto seed = mesh.nodes[0]->gossip();
+    for (const std::size_t i : {0, 1, 2, 3}) REQUIRE(mesh.nodes[i]->start({seed}));
+    mesh.world.run_for(20s);
+    REQUIRE(mesh.push(0));
+    for (int count = 0; count < 40; ++count) {
+        const wire::GossipMessage message{wire::Updates{}, {ghost_claim(mesh.world.rng)}};
+        mesh.network.forge(0, 1, wire::Purpose::gossip, wire::encode(message));
+    }
+    mesh.world.run_for(50s);
+    for (const std::size_t i : {0, 1, 2, 3}) {  // and forget what they knew as owners
+        mesh.nodes[i]->crash();
+        REQUIRE(mesh.nodes[i]->start({seed}));
+        mesh.world.run_for(3s);
+    }
+    REQUIRE(mesh.nodes[4]->start({seed}));
+    mesh.world.run_for(3s);
+    CHECK(mesh.pull_all(4));
 }
 
 TEST_CASE("after meta.db was lost, cached copies are cached copies again and homes are homes") {

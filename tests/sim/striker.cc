@@ -147,7 +147,7 @@ void Striker::strike(Fault fault) {
             break;
         case Fault::old_version: network_.set_old(i, true); break;
         case Fault::withholds_last: lie(i, Lie::withholds_last); break;
-        case Fault::forged_members: forge_turn(i, node.life(), ghost_claim()); break;
+        case Fault::forged_members: forge_turn(i, node.life(), ghost_claim(world_.rng)); break;
         case Fault::blackout:
             clients_.on_next_promise([this] {
                 if (stage_.healed || (nodes_.size() == 3 && copying())) return;
@@ -243,9 +243,9 @@ void Striker::jump(std::size_t i) {
     world_.count(far ? "clock.far_off" : "clock.off");
 }
 
-wire::Claim Striker::ghost_claim() {
+wire::Claim ghost_claim(Rng& rng) {
     wire::Claim claim;
-    for (auto& byte : claim.subject.id.bytes) byte = static_cast<std::byte>(world_.rng.next());
+    for (auto& byte : claim.subject.id.bytes) byte = static_cast<std::byte>(rng.next());
     claim.subject.boot_epoch = 1;
     claim.subject.name = "ghost";
     claim.subject.gossip = {"10.99.0.1", 7946};

@@ -8,6 +8,9 @@
 
 namespace fastreg::sim {
 
+/// That a member is alive which does not exist.
+[[nodiscard]] wire::Claim ghost_claim(Rng& rng);
+
 /// Lives as long as the world runs: what a fault has begun ends later.
 class Striker {
   public:
@@ -24,7 +27,6 @@ class Striker {
     /// Both ways; one node at a time beyond what the others believe.
     void jump(std::size_t i);
     /// A member that does not exist, as it would speak of itself.
-    [[nodiscard]] wire::Claim ghost_claim();
     /// It tells of a member that is not there, and of deaths that are none. What a member says of itself undoes it.
     void forge_turn(std::size_t i, std::uint64_t life, const wire::Claim& ghost);
     /// Its disk is thrown away; another node starts in its place. One that nobody takes from is started anew.

@@ -81,6 +81,31 @@ TEST_CASE("who passed a chain on and sends another chunk than it promises is not
     }
 }
 
+TEST_CASE("who passed a forged chain on is asked for its links again once it has the whole blob") {
+    // Seed 93516: it was the only source then, its links were not taken, and the pull had no end.
+    CoreRig rig;
+    rig.start(false);
+    ChunkMap some(rig.grid.count());
+    for (ChunkIndex i = 0; i < 15; ++i) some.set(i);
+    const auto links = rig.chain.bytes();
+    const wire::ChainPage page{rig.digest, rig.grid.blob_size(), 0, Bytes(links.begin(), links.end())};
+    for (const unsigned n : {1U, 2U}) rig.source(n, some);
+    rig.wait(20ms);
+    for (const unsigned n : {1U, 2U}) rig.core.on_message(rig.now, node(n), page, rig.out);
+    const FetchChunk bad = rig.all<FetchChunk>().at(0);
+    rig.arrive(bad, ChunkOutcome::bad_link);
+    const unsigned deceived = bad.from == node(1) ? 1 : 2;
+    rig.core.on_message(rig.now, node(3 - deceived), wire::Done{rig.digest}, rig.out);
+    rig.out.clear();
+
+    rig.source(deceived);
+    rig.wait(20ms);
+    REQUIRE(rig.sent<wire::ChainRequest>().size() == 1);
+    rig.core.on_message(rig.now, node(deceived), page, rig.out);
+    rig.finish();
+    CHECK(rig.all<Completed>().size() == 1);
+}
+
 TEST_CASE("a holder is not named for the bad chunk of another that gave a part of the same chain") {
     // The holder's chain is right. Without it the download might find no other.
     CoreRig rig;
@@ -181,6 +206,23 @@ TEST_CASE("a client that comes to a download without a source gets a try of its 
         rig.wait(1s);
     }
     CHECK(rig.all<Failed>().size() == 1);
+}
+
+TEST_CASE("look-ups say when they were in vain, and a guess that has nothing is nobody's wrong hint") {
+    CoreRig rig;
+    rig.start();
+    CHECK_FALSE(rig.all<LookUp>().back().in_vain);
+    rig.wait(6s);
+    CHECK(rig.all<LookUp>().back().in_vain);
+    rig.core.on_holder(rig.now, rig.digest, {.node = node(1), .guessed = true}, rig.out);
+    rig.core.on_holder(rig.now, rig.digest, {.node = node(2)}, rig.out);
+    CHECK(rig.sent<wire::Interest>().size() == 2);
+    for (const unsigned n : {1U, 2U}) {
+        rig.core.on_message(rig.now, node(n), wire::NotHere{.digest = rig.digest}, rig.out);
+    }
+    REQUIRE(rig.all<WrongHint>().size() == 1);
+    CHECK(rig.all<WrongHint>()[0].node == node(2));
+    CHECK(rig.core.explain(rig.now, rig.digest)->peers.size() == 1);
 }
 
 TEST_CASE("downloaders that come and go with a chunk whose links nobody gives keep no download for ever") {

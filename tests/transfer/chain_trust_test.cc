@@ -85,7 +85,7 @@ TEST_CASE("a giver caught once is not heard again, and the next chain tells what
     trust.drop(trust.givers());
     CHECK(trust.usable_end() == 0);
     CHECK(trust.generation() == 1);
-    CHECK_FALSE(trust.may_give(giver(1)));
+    CHECK_FALSE(trust.may_give(giver(1), true));
     trust.on_links(giver(1), true, 0, links_of(6));
     CHECK(trust.usable_end() == 0);
     trust.on_links(giver(2), true, 0, links_of());
@@ -104,7 +104,7 @@ TEST_CASE("own links are never doubted and overrule a claim") {
     CHECK(trust.add_own(0, part(links_of(), 0, 1)));
     CHECK_FALSE(trust.add_own(1, part(links_of(), 1, 2)));
     CHECK(trust.usable_end() == 2);
-    CHECK_FALSE(trust.may_give(giver(1)));
+    CHECK_FALSE(trust.may_give(giver(1), true));
     for (ChunkIndex i = 2; i + 1 < kCount; ++i) CHECK(trust.add_own(i, part(links_of(), i, i + 1)));
     CHECK(trust.own());
     CHECK(trust.givers().empty());
@@ -132,7 +132,7 @@ TEST_CASE("an authority that contradicts what two relays agreed on is heard inst
     trust.set_aside();
     CHECK(trust.whole());
     CHECK(std::ranges::equal(trust.links(), links_of()));
-    CHECK(trust.may_give(giver(1)));
+    CHECK(trust.may_give(giver(1), true));
 }
 
 TEST_CASE("links that a node had only heard are not its own word once it has the whole blob") {

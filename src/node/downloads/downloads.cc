@@ -241,6 +241,9 @@ void Downloads::look_up(const transfer::LookUp& action) {
     const bool kept = !at->second.passing && parts_.now() >= full_until_;
     parts_.directory.look_up(parts_.now(), id, action.digest,
                              kept ? directory::Intent::download : directory::Intent::ask, parts_.directory_out);
+    // While members disagree on who the owners are, the homes tell others than this node asks. What a registry has
+    // is fetched there.
+    if (action.in_vain && !first_hand_.speed_of(action.digest)) guess_holders(action.digest);
 }
 
 void Downloads::on_found(const directory::Found& found) {
@@ -289,23 +292,21 @@ void Downloads::on_lookup_failed(const directory::LookupFailed& failed) {
         meters->looked_up(Meters::Lookup::failed, parts_.now() - open->second.since);
     }
     lookups_.erase(open);
-    // Owners that died together keep their places for minutes. Homes are placed by the same rank, and in a small mesh
-    // these are all members.
-    const auto at = downloads_.find(failed.digest);
-    if (at != downloads_.end() && failed.why.code == Errc::unavailable) {
-        at->second.guesses = true;
-        for (const NodeId& node : parts_.owners.ranked(shard_of(failed.digest), kGuessedMax)) {
-            if (!parts_.owners.reachable(node)) continue;
-            parts_.transfer.on_holder(parts_.now(), failed.digest, {node, false}, parts_.transfer_out);
-        }
-    }
+    // Owners that died together keep their places for minutes.
+    if (failed.why.code == Errc::unavailable) guess_holders(failed.digest);
     parts_.transfer.on_lookup_failed(parts_.now(), failed.digest, parts_.transfer_out);
     fetch_first_hand(failed.digest);
 }
 
+// Homes are placed by the same rank as owners, and in a small mesh these are all members.
+void Downloads::guess_holders(const Digest& digest) {
+    for (const NodeId& node : parts_.owners.ranked(shard_of(digest), kGuessedMax)) {
+        if (!parts_.owners.reachable(node)) continue;
+        parts_.transfer.on_holder(parts_.now(), digest, {.node = node, .guessed = true}, parts_.transfer_out);
+    }
+}
+
 void Downloads::on_wrong_hint(const transfer::WrongHint& hint) {
-    const auto at = downloads_.find(hint.digest);
-    if (at != downloads_.end() && at->second.guesses) return;  // it may have been nobody's hint
     parts_.directory.on_wrong_hint(parts_.now(), hint.digest, hint.node, parts_.directory_out);
 }
 

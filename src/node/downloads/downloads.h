@@ -93,6 +93,7 @@ class Downloads {
     void unverify(const transfer::Unverify& action);
     void on_wrong_hint(const transfer::WrongHint& hint);
     void look_up(const transfer::LookUp& action);
+    void guess_holders(const Digest& digest);
     /// `chunk`, if any, was stored.
     void have(const Digest& digest, std::optional<ChunkIndex> chunk);
     void no_room(const transfer::NoRoom& action);
@@ -148,7 +149,6 @@ class Downloads {
         directory::LookupId lookup = 0;
         bool passing = false;  // `partial` is in memory, and holds what the streams need
         bool asking_room = false;
-        bool guesses = false;  // no owner answered a look-up, and members were asked that nobody named
         std::shared_ptr<store::PassFile> memory;  // of its streams that began while it passed through
     };
     struct Stream {
