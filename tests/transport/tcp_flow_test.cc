@@ -54,6 +54,17 @@ TEST_CASE("any split of the stream lands the same chunk") {
     CHECK(begun.sink->in_order());
 }
 
+TEST_CASE("bytes of a piece that comes slowly are told of before its end") {
+    // The socket wakes nobody until the piece is whole; a slow peer must not be taken for a silent one.
+    BegunFetch begun;
+    Node& node = begun.node;
+    begun.peer().send(wire::encode(piece(1, 0, 200'000)));
+    for (std::uint64_t sent = 1'000; sent <= 3'000; sent += 1'000) {
+        begun.peer().send(pattern(1'000));
+        CHECK(node.wait([&] { return node.events.progress[1] == sent; }));
+    }
+}
+
 TEST_CASE("a peer killed in the middle of a chunk's bytes loses the fetch and gives its block back") {
     // kill -9 of a holder happens in every fault test; a lost block would starve the node slowly.
     BegunFetch begun;

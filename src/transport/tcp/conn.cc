@@ -1,6 +1,7 @@
 // Reading: frames in, raw bodies straight into blocks. Writing is in conn_write.cc.
 #include "transport/tcp/conn.h"
 
+#include <sys/socket.h>
 #include <sys/uio.h>
 
 #include <algorithm>
@@ -19,6 +20,7 @@ namespace {
 constexpr std::size_t kReadBudget = 1U << 20U;
 /// Read while a frame is expected: more would be copied, as most of it is body.
 constexpr std::size_t kFrameRead = 4096;
+constexpr std::size_t kWorthWaitingFor = 16U << 10U;  // of a body: less comes in one or two wakes anyway
 constexpr Duration kReportEvery = 50ms;
 constexpr std::string_view kPeerClosed = "the peer closed the connection";
 
@@ -54,11 +56,17 @@ bool Conn::in_use() const {
 }
 
 void Conn::update_watch() {
-    if (!closed_) poll_.watch(!paused_ && !held_, want_write_);
+    if (closed_) return;
+    wake_at(body_.active ? body_.head.length - body_.got : 1);
+    poll_.watch(!paused_ && !held_, want_write_);
 }
 
 void Conn::on_readable() {
     last_used_ = loop_.now();
+    read_some();
+}
+
+void Conn::read_some() {
     std::size_t budget = kReadBudget;
     while (!closed_ && !paused_ && !held_ && budget > 0) {
         if (body_.active) {
@@ -82,6 +90,13 @@ void Conn::on_readable() {
     if (closed_) return;
     report_progress(false);
     update_watch();
+}
+
+// On a link that is slower than this thread each packet would wake it: 15 times a chunk at an MTU of 9,000.
+void Conn::wake_at(std::size_t bytes) {
+    const int wanted = bytes < kWorthWaitingFor ? 1 : static_cast<int>(bytes);
+    if (wanted == wake_at_) return;
+    if (::setsockopt(fd_.get(), SOL_SOCKET, SO_RCVLOWAT, &wanted, sizeof wanted) == 0) wake_at_ = wanted;
 }
 
 void Conn::on_poll_error(int os_errno) {
@@ -171,7 +186,8 @@ bool Conn::take_block() {
     return !paused_;
 }
 
-void Conn::report_pause() {
+void Conn::on_tick() {
+    if (!closed_ && wake_at_ > 1) read_some();
     if (closed_ || !paused_) return;
     for (const auto& [request, fetch] : fetches_) owner_.on_progress(*this, request, 0);
 }
@@ -235,7 +251,7 @@ bool Conn::read_body(std::size_t& budget) {
         end_body();
         read_frames();
     }
-    return !closed_;
+    return !closed_ && size == first + places[1].iov_len;  // else that was all; the poll tells of more
 }
 
 void Conn::end_body() {

@@ -92,8 +92,8 @@ class Conn final : public uv::PollHandler {
     void go_on() {
         if (!closed_ && !want_write_) write_some();
     }
-    /// Not reading for want of blocks: says so for every open fetch.
-    void report_pause();
+    /// Ten times a second. Tells how far a slow body has come; or, for every open fetch, that no block is free.
+    void on_tick();
     /// Messages that the loop has not come to yet: a peer that sends them faster than they are handled waits.
     struct Told {
         static constexpr std::uint32_t kMax = 1024;
@@ -126,6 +126,9 @@ class Conn final : public uv::PollHandler {
         std::uint32_t got = 0;
     };
 
+    void read_some();
+    /// The poll tells when so many bytes are there, and not before (SO_RCVLOWAT).
+    void wake_at(std::size_t bytes);
     void read_frames();
     void on_frame(const wire::Frame& frame);
     void on_data(const wire::Data& data);
@@ -171,6 +174,7 @@ class Conn final : public uv::PollHandler {
     std::map<RequestId, Fetch> fetches_;
     std::map<RequestId, Digest> asked_;  // the peer's requests, until they are answered
     Body body_;
+    int wake_at_ = 1;  // bytes
     std::shared_ptr<BlockPool> reserve_;
     std::size_t urgent_fetches_ = 0;
     std::uint64_t unwanted_budget_ = 0;  // bytes of cancelled fetches that may still come

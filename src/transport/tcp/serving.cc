@@ -1,7 +1,9 @@
 #include "transport/tcp/serving.h"
 
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <sys/uio.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -13,15 +15,23 @@ namespace fastreg::transport::tcp {
 
 namespace {
 
+/// As the stores of nodes without a disk are.
+bool in_memory(int fd) {
+    struct statfs system {};
+    return ::fstatfs(fd, &system) == 0 && system.f_type == TMPFS_MAGIC;
+}
+
 Residency probe_byte(int fd, std::uint64_t at) {
     char byte = 0;
     iovec place{&byte, 1};
-    const auto got = ::preadv2(fd, &place, 1, static_cast<off_t>(at), RWF_NOWAIT);
+    auto got = ::preadv2(fd, &place, 1, static_cast<off_t>(at), RWF_NOWAIT);
+    if (got < 0 && errno == EOPNOTSUPP) {
+        if (!in_memory(fd)) return Residency::cold;  // the file system cannot tell, so a worker reads it to be sure
+        got = ::pread(fd, &byte, 1, static_cast<off_t>(at));
+    }
     if (got == 1) return Residency::cached;
     if (got == 0) return Residency::failed;  // the file is shorter than what was promised
-    // EOPNOTSUPP: the file system cannot tell, so a worker reads it to be sure.
-    return errno == EAGAIN || errno == EOPNOTSUPP || errno == EINTR ? Residency::cold
-                                                                    : Residency::failed;
+    return errno == EAGAIN || errno == EINTR ? Residency::cold : Residency::failed;
 }
 
 }  // namespace

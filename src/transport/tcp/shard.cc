@@ -394,7 +394,7 @@ void Shard::on_turn() {
 
 void Shard::on_tick() {
     tick_.set(kTick);
-    for (const auto& [id, conn] : conns_) conn->report_pause();
+    for (auto at = conns_.begin(); at != conns_.end();) (at++)->second->on_tick();  // it may close
     const Instant now = loop_.now();
     blocks().release_unused(now);
     if (now < next_sweep_) return;
