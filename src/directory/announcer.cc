@@ -147,7 +147,9 @@ void Announcer::on_member(Instant now, const Member& member, Outbox& out) {
     }
     Link& link = found->second;
     if (member.boot_epoch > link.owner_epoch) {  // it started anew and knows nothing of us
+        const auto seq = link.seq;  // goes on: its new life may have heard the last one
         link = Link{};
+        link.seq = seq;
         link.owner_epoch = member.boot_epoch;
         compare_all(now + mesh_.options.batch_delay, member.id, link);
     }

@@ -509,3 +509,19 @@ TEST_CASE("what a holder told a node that it counts as an owner is there when th
     const auto named = net.at(former).core->named(net.now, blob(i));
     CHECK(std::ranges::count(named, node_id(holder), &Holder::node) == 1);
 }
+
+TEST_CASE("a holder hears late that an owner has started anew: its next word is not taken for a repetition") {
+    // Seed 202846: the holder began to count anew, and the owner acknowledged a new home as a repetition.
+    Net net(1);
+    net.start(0);
+    net.start(1);
+    net.run_for(1s);
+    net.have(0, blob(1), HolderKind::home);
+    net.run_for(1s);
+    Member later = net.at(1).member;
+    ++later.boot_epoch;
+    net.inform(node_id(0), later);
+    net.have(0, blob(2), HolderKind::home);
+    net.run_for(5s);
+    CHECK(net.at(1).core->named(net.now, blob(2)).size() == 1);
+}
