@@ -110,6 +110,7 @@ class Parser {
         pull->add_option("--nodes", invocation_.nodes)->check(kGiven);
         pull->add_option("--platform", invocation_.platform)->check(kGiven);
         pull->add_flag("!--no-wait", invocation_.wait);
+        pull->add_flag("--stop", invocation_.stop);
         add_client(Command::key_show);
         CLI::App* check = add(Command::config_check);
         add_settings(*check, false);

@@ -43,6 +43,7 @@ struct Invocation {
     bool top_help = false;  // no command was named: explain the program
     bool json = false;
     bool watch = false;     // peers, blob
+    bool stop = false;      // pull: the argument is the number of one that runs
     bool wait = true;       // leave, drain, gc, verify, pull: until it is done
     bool dry_run = false;   // gc: look, and let everything stay
     std::string timeout;      // leave: how long it hands off; empty: as usual

@@ -329,6 +329,7 @@ again, so the same command goes on where it was stopped.
 Usage:
   fastreg pull REPOSITORY:TAG [--nodes all|N|zone:NAME] [FLAGS]
   fastreg pull REPOSITORY@DIGEST [--nodes all|N|zone:NAME] [FLAGS]
+  fastreg pull --stop NUMBER [FLAGS]
 
 Examples:
   fastreg pull team/app:v1 --nodes all
@@ -347,6 +348,7 @@ Flags:
                      Default: that of the node that is asked. A single image
                      must be for it
   --no-wait          only begin; the nodes go on by themselves
+  --stop             end the pull of that NUMBER, which --no-wait has printed
 )";
 
 constexpr std::string_view kUnpin =

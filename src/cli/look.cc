@@ -237,8 +237,11 @@ Exit ask_and_print(const Invocation& invocation, const AdminClient& node, const 
                    const Console& console, const Pace& pace, void (*print)(const Json&, const Console&)) {
     for (std::uint64_t round = 1;; ++round) {
         const Answer answer = ask(node, "GET", path);
-        if (!answer.ok()) return refuse(answer, console);
-        if (invocation.json) {
+        if (answer.exit == Exit::not_found && invocation.watch && round != invocation.times) {
+            if (round == 1) console.complain(answer.complaint + "; waiting for it");
+        } else if (!answer.ok()) {
+            return refuse(answer, console);
+        } else if (invocation.json) {
             console.out << (invocation.watch ? compact(answer.json) : pretty(answer.json)) << '\n';
         } else {
             // Home and clear to the end: no flicker, and the scroll-back stays as it was.

@@ -47,7 +47,8 @@ Exit print_pulled(const Invocation& invocation, const Json& run, const Console& 
     const std::uint64_t all = number_at(run, {"nodes", "all"});
     const std::string image = text_at(run, {"name"}) + "@" + text_at(run, {"digest"});
     if (state == "running") {
-        console.out << image << " is on its way to " << counted(all, "node") << '\n';
+        console.out << image << " is on its way to " << counted(all, "node") << "; `fastreg pull --stop "
+                    << number_at(run, {"id"}) << "` ends that\n";
         return exit;
     }
     const Json& took = at(run, {"took_s"});
@@ -56,7 +57,7 @@ Exit print_pulled(const Invocation& invocation, const Json& run, const Console& 
                 << ", on " << grouped(number_at(run, {"nodes", "done"})) << " of " << counted(all, "node")
                 << fmt::format(", after {:.1f} s", took.is_number() ? took.get<double>() : 0.0) << '\n';
     if (state == "stopped") {
-        console.complain("stopped; what has arrived stays, and the same command goes on from there");
+        console.complain("stopped; what has arrived stays, and the same pull goes on from there");
         return exit;
     }
     const Json& failed = at(run, {"failed"});
@@ -85,9 +86,23 @@ bool tell_trouble(const Json& run, const Console& console) {
     return false;
 }
 
+Exit stop_pull(const Invocation& invocation, const AdminClient& node, const Console& console) {
+    const Json id = Json::parse(invocation.argument, nullptr, false);
+    if (!id.is_number_unsigned()) {
+        console.complain("--stop takes the number that `fastreg pull --no-wait` has printed, not '" +
+                         safe(invocation.argument) + "'");
+        return Exit::usage;
+    }
+    const Answer answer = ask(node, "POST", "/v1/pull", Json{{"stop", id}});
+    if (!answer.ok()) return refuse(answer, console);
+    print_pulled(invocation, answer.json, console);
+    return Exit::done;
+}
+
 }  // namespace
 
 Exit pull_image(const Invocation& invocation, const AdminClient& node, const Console& console, const Pace& pace) {
+    if (invocation.stop) return stop_pull(invocation, node, console);
     const Interrupt interrupt;
     Answer answer = ask(node, "POST", "/v1/pull",
                         Json{{"ref", invocation.argument},

@@ -134,6 +134,16 @@ TEST_CASE("peers --watch redraws, and with --json gives one document a line") {
     CHECK(sizes == std::vector<std::size_t>{2, 0, 0});
 }
 
+TEST_CASE("blob --watch waits for a blob that nobody has yet") {
+    // It is started before the fan-out that it is to show.
+    const std::string none = json_reply(404, R"({"error":{"code":"not_found","message":"nobody has it"}})");
+    const FakeNode fake(Script{{"GET /v1/blobs/" + kDigest, {none, none, json_reply(200, R"({"size":7})")}}});
+    const Ran watched = run_cli({"blob", kDigest, "--watch", "--times", "3", "--json", "--data-dir", fake.data_dir()});
+    CHECK(watched.code() == 0);
+    CHECK(watched.err == "fastreg: nobody has it; waiting for it\n");
+    CHECK(parsed(watched)["size"] == 7);
+}
+
 TEST_CASE("blobs follows every page, and stops at the limit") {
     const std::string other = "sha256:" + std::string(64, 'f');
     const json one = {{"digest", kDigest}, {"size", 1024}, {"complete", true}, {"bytes", 1024}, {"home", true}};

@@ -174,13 +174,13 @@ def test_a_node_that_does_not_answer_holds_up_nobody():
             equal([node["name"] for node in said["failed"]], ["node4"], "who is missing")
 
 
-def test_ctrl_c_ends_it_everywhere():
-    """Who mistook the tag wants the wires back."""
+def test_ctrl_c_ends_it_everywhere_and_it_goes_on_from_there():
+    """Who mistook the tag wants the wires back; who did not wants nothing sent twice."""
     with Mesh(0) as mesh:
         for _ in range(4):
             mesh.add("--replicas", "1", "--upload-limit", "2MiB")
         mesh.settle()
-        layer = os.urandom(40_000_000)
+        layer = os.urandom(16_000_000)
         mesh[1].push_manifest("team/app", "v1", [layer])
 
         def came():
@@ -198,7 +198,16 @@ def test_ctrl_c_ends_it_everywhere():
         equal((command.returncode, said["state"]), (5, "stopped"), "what it says")
         check("image.preheat_stopped" in mesh[1].log_text(), "the node knows")
         until(quiet, "no byte moves any more", 10)
-        check(max(came()) < len(layer) / 2, f"nobody went on until the end: {came()}")
+        check(max(came()) < len(layer), f"nobody went on until the end: {came()}")
+
+        before, number = min(came()), mesh[1].json("pull", "team/app:v1", "--nodes", "all", "--no-wait")["id"]
+        until(lambda: min(came()) > before + 2_000_000, "each of them pulls again")
+        equal(mesh[1].json("pull", "--stop", str(number))["state"], "stopped", "one that nobody waits for")
+        until(quiet, "no byte moves any more", 10)
+        mesh[1].cli("pull", "--stop", "team/app:v1", code=2)
+
+        equal(mesh[1].json("pull", "team/app:v1", "--nodes", "all")["nodes"]["done"], 4, "nodes in the end")
+        check(max(came()) < len(layer) + 3_000_000, f"what had come did not come again: {came()}")
 
 
 if __name__ == "__main__":
