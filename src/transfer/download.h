@@ -15,6 +15,7 @@
 #include "transfer/pacing.h"
 #include "transfer/picker.h"
 #include "transfer/requests.h"
+#include "transfer/second_copies.h"
 #include "transfer/swarm.h"
 #include "transfer/transfer.h"
 #include "transfer/zone_share.h"
@@ -127,6 +128,8 @@ class Download {
     void greet(const NodeId& node, Outbox& out);
     void assume_whole(const NodeId& node, Neighbour& neighbour);
     void remove_neighbour(Instant now, const NodeId& node, Duration back_off, Outbox& out);
+    /// Its link broke, or it does not answer.
+    void lose_neighbour(Instant now, const NodeId& node, Outbox& out);
     void look_up(Instant now, Outbox& out);
     [[nodiscard]] bool few_sources() const;
     [[nodiscard]] bool useful(const Neighbour& neighbour) const;
@@ -178,11 +181,10 @@ class Download {
     void mark_stale(Instant now);
     bool ask_endgame(Instant now, const std::vector<Choice>& peers, Outbox& out);
     void hedge(Instant now, Outbox& out);
-    /// So old that no cap keeps another copy from being asked for.
-    [[nodiscard]] bool stuck(Instant now, const Request& request) const;
-    [[nodiscard]] std::size_t fresh_copies(Instant now, ChunkIndex chunk) const;
-    [[nodiscard]] bool may_duplicate(double share, ChunkIndex chunk, std::uint64_t spent) const;
-    [[nodiscard]] Duration hedge_after(const Request& request) const;
+    /// Of the first of these that has it and was not asked yet; false when there is none.
+    bool ask_again(Instant now, const std::vector<Choice>& peers, ChunkIndex chunk, bool window, Outbox& out);
+    [[nodiscard]] SecondCopies::Situation situation(Instant now) const;
+    [[nodiscard]] Duration p90_of(const NodeId& node) const;
 
     // download_landing.cc
     void on_stored(Instant now, const NodeId& from, ChunkIndex chunk, Outbox& out);
@@ -237,6 +239,7 @@ class Download {
     Swarm swarm_;
     Requests requests_;
     Pacing pacing_;
+    SecondCopies second_copies_;
     Duration round_trip_;
     std::map<ReaderId, Reader> readers_;
 
@@ -275,8 +278,6 @@ class Download {
     ChunkMap limbo_;  // verified under a chain that was dropped
     Bytes limbo_links_;
     std::map<std::pair<NodeId, Road>, SourceShare> shares_;
-    std::uint64_t endgame_bytes_ = 0;
-    std::uint64_t hedge_bytes_ = 0;
     std::uint64_t last_prefix_ = 0;
 
     const Instant since_;

@@ -71,7 +71,6 @@ DownloadView Download::explain(Instant now) const {
         view.awaited->asked_of.push_back(request.from);
         view.awaited->asked = std::max(view.awaited->asked, now - request.sent);
     }
-    view.pipeline_full = context_.in_flight >= context_.options.outstanding_max;
     if (!size_) view.size_claims = size_claims_;
     for (const PeerSaid& peer : said()) {
         PeerView told{peer.node, peer.said, 0, false, 0, {}};
@@ -84,6 +83,7 @@ DownloadView Download::explain(Instant now) const {
         const Peer* known = context_.find_peer(peer.node);
         const Instant quiet = known != nullptr ? known->silent_since() : Instant::never();
         if (quiet != Instant::never() && now >= quiet + context_.options.silent_after) told.silent = now - quiet;
+        if (known != nullptr) told.chunk_takes = known->service();
         view.peers.push_back(told);
     }
     return view;

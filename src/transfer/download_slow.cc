@@ -1,4 +1,4 @@
-// What a slow request leads to: stale, a second copy (hedge, end-game), its chunk open to others.
+// What a slow request leads to: stale, a second copy (second_copies.h), its chunk open to others.
 #include <algorithm>
 
 #include "transfer/download.h"
@@ -6,10 +6,7 @@
 namespace fastreg::transfer {
 namespace {
 
-constexpr int kStaleAfter = 4;    // tau
-constexpr int kEndgameAfter = 2;  // tau
-constexpr int kStuckAfter = 8;    // tau
-constexpr Duration kStuckMin = 500ms;
+constexpr int kStaleAfter = 4;  // tau
 
 }  // namespace
 
@@ -32,67 +29,40 @@ void Download::on_node_silent(Instant, const NodeId& node, Outbox&) {
     }
 }
 
-bool Download::stuck(Instant now, const Request& request) const {
-    return request.at_peer && now >= request.sent + std::max(kStuckMin, pacing_.tau() * kStuckAfter);
+SecondCopies::Situation Download::situation(Instant now) const {
+    return {now, pacing_.tau(), requests_, grid_, context_.options};
 }
 
-std::size_t Download::fresh_copies(Instant now, ChunkIndex chunk) const {
-    return static_cast<std::size_t>(std::ranges::count_if(requests_.all(), [&](const Request& r) {
-        return r.chunk == chunk && !stuck(now, r);
-    }));
+Duration Download::p90_of(const NodeId& node) const {
+    const Peer* peer = context_.find_peer(node);
+    return peer == nullptr ? Duration{} : peer->p90();
 }
 
-bool Download::may_duplicate(double share, ChunkIndex chunk, std::uint64_t spent) const {
-    const double limit = share * static_cast<double>(*size_);
-    const auto after = spent + grid_.size_of(chunk);
-    return spent == 0 || static_cast<double>(after) <= limit;
+bool Download::ask_again(Instant now, const std::vector<Choice>& peers, ChunkIndex chunk, bool window, Outbox& out) {
+    const auto other = std::ranges::find_if(peers, [&](const Choice& choice) {
+        return gives(*choice.neighbour, chunk) && !requests_.asked(*choice.node, chunk);
+    });
+    if (other == peers.end()) return false;
+    ask(now, *other->node, chunk, window, true, out);
+    return true;
 }
 
 bool Download::ask_endgame(Instant now, const std::vector<Choice>& peers, Outbox& out) {
     if (!pacing_.measured()) return false;
-    std::vector<std::pair<Instant, ChunkIndex>> old;
-    for (const Request& request : requests_.all()) {
-        if (!request.at_peer || now < request.sent + pacing_.tau() * kEndgameAfter) continue;
-        // A node that trickles must not hold the last chunks for ever, however many it was given.
-        const bool free = stuck(now, request);
-        if (free ? fresh_copies(now, request.chunk) >= 1 : requests_.copies(request.chunk) >= 2) continue;
-        if (!free && missing() > context_.options.endgame_chunks) continue;
-        if (!free && !may_duplicate(context_.options.endgame_share, request.chunk, endgame_bytes_)) continue;
-        old.emplace_back(request.sent, request.chunk);
-    }
-    std::ranges::sort(old);
-    for (const auto& [sent, chunk] : old) {
-        for (const Choice& choice : peers) {
-            if (!gives(*choice.neighbour, chunk) || requests_.asked(*choice.node, chunk)) continue;
-            endgame_bytes_ += grid_.size_of(chunk);
-            ask(now, *choice.node, chunk, false, true, out);
-            return true;
-        }
+    for (const ChunkIndex chunk : second_copies_.for_endgame(situation(now), missing())) {
+        if (!ask_again(now, peers, chunk, false, out)) continue;
+        second_copies_.on_endgame(grid_.size_of(chunk));
+        return true;
     }
     return false;
-}
-
-Duration Download::hedge_after(const Request& request) const {
-    const Peer* peer = context_.find_peer(request.from);
-    const Duration p90 = peer == nullptr ? Duration{} : peer->p90();
-    // Of one that has given nothing yet nothing is known but how long a chunk takes here.
-    return std::max(context_.options.hedge_floor, (p90.count() > 0 ? p90 : pacing_.tau()) * 3);
 }
 
 void Download::hedge(Instant now, Outbox& out) {
     if (readers_.empty() || !opened_) return;
     for (const ChunkIndex head : heads()) {
         const auto it = std::ranges::find(requests_.all(), head, &Request::chunk);
-        if (it == requests_.all().end() || !it->at_peer || now < it->sent + hedge_after(*it)) continue;
-        const bool free = stuck(now, *it) && fresh_copies(now, head) == 0;
-        if (!free && requests_.copies(head) >= 2) continue;
-        if (!free && !may_duplicate(context_.options.hedge_share, head, hedge_bytes_)) continue;
-        for (const Choice& choice : choices(now, sources())) {
-            if (!gives(*choice.neighbour, head) || requests_.asked(*choice.node, head)) continue;
-            hedge_bytes_ += grid_.size_of(head);
-            ask(now, *choice.node, head, true, true, out);
-            break;
-        }
+        if (it == requests_.all().end() || !second_copies_.for_hedge(situation(now), *it, p90_of(it->from))) continue;
+        if (ask_again(now, choices(now, sources()), head, true, out)) second_copies_.on_hedge(grid_.size_of(head));
     }
 }
 

@@ -56,7 +56,7 @@ void Download::try_again(Instant now, Outbox& out) {
     tried_again_ = now;
     lookup_wait_ = context_.options.lookup_first;
     look_up(now, out);
-    for (const PeerSaid& peer : swarm_.said()) swarm_.dial_again_by(peer.node, now);
+    swarm_.dial_all_again_by(now);
     dial(now, out);
 }
 
@@ -106,7 +106,10 @@ void Download::on_node_gone(Instant now, const NodeId& node, Outbox& out) {
     if (over_) return;
     forget_requests_of(now, node, false, out);
     swarm_.note(node, Said::link_lost);
-    if (swarm_.find(node) == nullptr) return;
+    if (swarm_.find(node) != nullptr) lose_neighbour(now, node, out);
+}
+
+void Download::lose_neighbour(Instant now, const NodeId& node, Outbox& out) {
     // The pauses between tries double; those of the last source would outlast its absence, and the download.
     remove_neighbour(now, node, kRedial, out);
     if (!has_source(now)) swarm_.dial_again_by(node, now + kRedial);

@@ -29,7 +29,7 @@ void Download::tick(Instant now, Outbox& out) {
     }
     for (const NodeId& node : mute) {
         swarm_.note(node, Said::no_answer);
-        remove_neighbour(now, node, kRedial, out);
+        lose_neighbour(now, node, out);
     }
     dial(now, out);
     reconsider_chain(now, out);
@@ -84,7 +84,8 @@ void Download::plan_wake(Instant now) {
     }
     for (const ChunkIndex head : heads()) {
         for (const Request& request : requests_.all()) {
-            if (request.chunk == head && !request.extra) at(request.sent + hedge_after(request));
+            if (request.chunk != head || request.extra) continue;
+            at(request.sent + SecondCopies::hedge_after(pacing_.tau(), p90_of(request.from), context_.options));
         }
     }
     at(now + kPoll);

@@ -42,6 +42,7 @@ struct PeerView {
     bool complete = false;
     std::size_t asked = 0;     // chunks of this blob that are outstanding there
     Duration silent{};         // no byte on outstanding chunks of any blob for so long; 0 when it moves
+    Duration chunk_takes{};    // from request to last byte, of late and of any blob; 0 before the first
 };
 
 /// The chunk that a reader of the blob waits for.
@@ -65,7 +66,6 @@ struct DownloadView {
     Duration without_source{};              // no progress and no usable source for so long
     Duration patience{};                    // it is given up when that comes to so much
     std::optional<AwaitedChunk> awaited;    // of all readers the one nearest to the beginning; none reads: nothing
-    bool pipeline_full = false;             // this node has as many chunks outstanding as it may have
     std::map<NodeId, std::uint64_t> size_claims;  // while the size is not known
     std::vector<PeerView> peers;            // those that answer first
 };

@@ -4,7 +4,7 @@ transfer_lib = static_library(
   'download_landing.cc', 'download_maps.cc', 'download_pass.cc', 'download_pick.cc', 'download_readers.cc',
   'download_requests.cc',
   'download_slow.cc', 'download_sources.cc', 'download_time.cc', 'download_zones.cc', 'peer.cc', 'picker.cc',
-  'requests.cc', 'seeder.cc', 'seeder_offers.cc', 'swarm.cc', 'transfer.cc', 'transfer_messages.cc',
+  'requests.cc', 'second_copies.cc', 'seeder.cc', 'seeder_offers.cc', 'swarm.cc', 'transfer.cc', 'transfer_messages.cc',
   'transfer_schedule.cc', 'uploader.cc', 'zone_share.cc',
   include_directories: inc,
   dependencies: [base_dep, wire_dep],

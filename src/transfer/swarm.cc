@@ -20,8 +20,9 @@ bool has_stopped(Said said) {
 void Swarm::on_candidate(const NodeId& node, bool complete, bool guessed) {
     const auto it = candidates_.find(node);
     if (it != candidates_.end()) {
+        // What it said when it was guessed is older than the word of who names it now.
+        if (!guessed && this->guessed(node)) it->second = {};
         it->second.complete = it->second.complete || complete;
-        it->second.named = it->second.named || !guessed;
         return;
     }
     if (candidates_.size() < kCandidatesMax) candidates_[node] = {.complete = complete, .named = !guessed};
@@ -107,10 +108,12 @@ bool Swarm::let_in(Instant now, const NodeId& node, const Context& context) {
 }
 
 void Swarm::remove(Instant now, const NodeId& node, Duration back_off) {
+    const bool named = !guessed(node);
     neighbours_.erase(node);
     const auto it = candidates_.find(node);
     if (it == candidates_.end()) return;
     Candidate& candidate = it->second;
+    candidate.named = named;
     candidate.not_before = now + back_off * (1 << std::min(candidate.failures, 5U));
     ++candidate.failures;
 }
@@ -118,6 +121,10 @@ void Swarm::remove(Instant now, const NodeId& node, Duration back_off) {
 void Swarm::dial_again_by(const NodeId& node, Instant latest) {
     const auto it = candidates_.find(node);
     if (it != candidates_.end()) it->second.not_before = std::min(it->second.not_before, latest);
+}
+
+void Swarm::dial_all_again_by(Instant latest) {
+    for (auto& [node, candidate] : candidates_) candidate.not_before = std::min(candidate.not_before, latest);
 }
 
 void Swarm::ban(const NodeId& node) {

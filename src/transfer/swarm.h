@@ -55,6 +55,7 @@ class Swarm {
     void remove(Instant now, const NodeId& node, Duration back_off);
     /// Shortens its back-off.
     void dial_again_by(const NodeId& node, Instant latest);
+    void dial_all_again_by(Instant latest);
     /// Never dial it again (it has not got the blob, or lied about it); forgiven by forgive().
     void ban(const NodeId& node);
     void forgive(const NodeId& node);
@@ -93,7 +94,7 @@ class Swarm {
         Instant not_before{};
         unsigned failures = 0;
         Said said = Said::not_asked;
-        bool named = true;
+        bool named = true;  // by somebody, or by its own map
     };
     [[nodiscard]] std::size_t dialled() const;
     [[nodiscard]] bool is_seed(const NodeId& node, const Candidate& candidate) const;

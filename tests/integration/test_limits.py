@@ -77,6 +77,22 @@ def test_a_node_sends_no_more_than_it_may():
         keeps(took, len(layers[1]), "upload-limit after SIGHUP")
 
 
+def test_why_names_the_peer_that_is_slow():
+    """Nothing is wrong at the node that is asked, and its pull crawls."""
+    with Mesh(0) as mesh:
+        mesh.add("--replicas", "1", "--upload-limit", "1MiB")
+        mesh.add("--replicas", "1")
+        mesh.settle()
+        mesh[1].push_manifest("team/app", "v1", [layer := os.urandom(16 * MIB)])
+        mesh[2].cli("pull", "team/app:v1", "--no-wait")
+
+        def slow():
+            causes = json.loads(mesh[2].cli("why", digest_of(layer), "--json", code=None).stdout)
+            return [cause for cause in causes if cause["cause"] == "peer_slow"]
+        cause = until(slow, "why names it", 20)[0]
+        check(cause["text"].startswith("node1 takes") and "upload-limit" in cause["do"], cause)
+
+
 def test_a_node_takes_no_more_than_it_may():
     """From other nodes and from other registries: to the wire they are the same."""
     with Mesh(0) as mesh:

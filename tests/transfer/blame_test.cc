@@ -208,6 +208,20 @@ TEST_CASE("a client that comes to a download without a source gets a try of its 
     CHECK(rig.all<Failed>().size() == 1);
 }
 
+TEST_CASE("the only holder was out of reach and then mute: it is asked again before the download is given up") {
+    // Seed 202086: the question went to its life before a loss of power, and the pause after it had doubled to 16 s.
+    CoreRig rig;
+    rig.start();
+    rig.core.on_holder(rig.now, rig.digest, {node(1), true}, rig.out);
+    for (int time = 0; time < 4; ++time) {
+        rig.core.on_link_down(rig.now, node(1), rig.out);
+        rig.wait(1s);
+    }
+    rig.out.clear();
+    rig.wait(4500ms);
+    CHECK(rig.sent<wire::Interest>().size() == 1);
+}
+
 TEST_CASE("look-ups say when they were in vain, and a guess that has nothing is nobody's wrong hint") {
     CoreRig rig;
     rig.start();
@@ -223,6 +237,8 @@ TEST_CASE("look-ups say when they were in vain, and a guess that has nothing is 
     REQUIRE(rig.all<WrongHint>().size() == 1);
     CHECK(rig.all<WrongHint>()[0].node == node(2));
     CHECK(rig.core.explain(rig.now, rig.digest)->peers.size() == 1);
+    rig.core.on_holders(rig.now, rig.digest, {}, {{node(1), true}}, rig.out);  // it has got the blob since
+    CHECK(rig.sent<wire::Interest>().size() == 3);
 }
 
 TEST_CASE("downloaders that come and go with a chunk whose links nobody gives keep no download for ever") {

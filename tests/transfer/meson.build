@@ -8,6 +8,7 @@ test('transfer', executable(
   'pass_test.cc',
   'peer_test.cc',
   'picker_test.cc',
+  'second_copies_test.cc',
   'serving_test.cc',
   'swarm_fault_test.cc',
   'swarm_sim.cc',

@@ -242,9 +242,11 @@ AdminAnswer Admin::metrics_page() {
     const auto* rdma = mesh_.rdma();
     if (mesh_.rdma_off()) gauges_->rdma.set_off(mesh_.rdma_off()->code);
     gauges_->rdma.update(rdma != nullptr ? &rdma->counters() : nullptr, mesh_.rdma_up(), mesh_.roads());
-    const auto peers = core_.transfer().peers(core_.now());
-    const auto quarantined = std::ranges::count(peers, true, &transfer::PeerTotals::quarantined);
-    gauges_->quarantined.set(quarantined);
+    const auto quarantines = core_.transfer().quarantines(core_.now());
+    const auto longest = std::ranges::max_element(quarantines, {}, &transfer::Quarantine::until);
+    set(gauges_->quarantined, quarantines.size());
+    // As a number, for no label names a peer.
+    set(gauges_->quarantined_id, quarantines.empty() ? 0 : std::stoull(longest->node.brief(), nullptr, 16));
     const auto uploads = core_.transfer().uploads();
     const auto links = mesh_.links();
     set(gauges_->sealed_links, links.sealed);

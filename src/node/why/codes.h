@@ -42,6 +42,7 @@ inline constexpr Code kDownloading = "downloading";
 inline constexpr Code kSizeNotAgreed = "size_not_agreed";
 inline constexpr Code kNoSource = "no_source_answers";
 inline constexpr Code kPeerSilent = "peer_silent";
+inline constexpr Code kPeerSlow = "peer_slow";
 inline constexpr Code kPeerBusy = "peer_busy";
 inline constexpr Code kPeerHasNot = "peer_has_it_not";
 inline constexpr Code kPeerUnreachable = "peer_unreachable";

@@ -12,6 +12,7 @@ namespace {
 using transfer::Said;
 
 constexpr Duration kSlowDisk = 1s;
+constexpr Duration kChunkSlow = 250ms;  // from request to last byte
 
 /// Names and ids of those that said one of these.
 struct Told {
@@ -105,6 +106,22 @@ void why_it_waits(const BlobFacts& blob, Causes& causes) {
     }
 }
 
+/// The slowest of those that are waited for.
+void why_slow(const BlobFacts& blob, Causes& causes) {
+    const transfer::PeerView* slowest = nullptr;
+    for (const auto& peer : blob.download->peers) {
+        if (peer.asked == 0 || peer.silent != Duration{} || peer.chunk_takes < kChunkSlow) continue;
+        if (slowest == nullptr || peer.chunk_takes > slowest->chunk_takes) slowest = &peer;
+    }
+    if (slowest == nullptr) return;
+    causes.plain(cause::kPeerSlow,
+                 node_in_words(blob.who(slowest->node)) + " takes " + span_in_words(slowest->chunk_takes) +
+                     " for a chunk, and has " + count_of(slowest->asked, "chunk") + " of it to send.",
+                 "Look at that node: its `upload-limit`, its disk, and the network between the two.")
+        .with("node_id", slowest->node.str())
+        .with("chunk_ms", static_cast<std::uint64_t>(millis_of(slowest->chunk_takes)));
+}
+
 }  // namespace
 
 void why_coming(const NodeFacts& node, const BlobFacts& blob, Causes& causes) {
@@ -137,6 +154,7 @@ void why_coming(const NodeFacts& node, const BlobFacts& blob, Causes& causes) {
             .with("node_id", peer.node.str())
             .with("silent_ms", static_cast<std::uint64_t>(millis_of(peer.silent)));
     }
+    why_slow(blob, causes);
     if (const Told busy = who_said(blob, {Said::busy}); !busy.names.empty()) {
         causes.plain(cause::kPeerBusy,
                      listed(busy.names) + " answered busy: all its upload slots are taken by others. It is asked again "
@@ -146,9 +164,8 @@ void why_coming(const NodeFacts& node, const BlobFacts& blob, Causes& causes) {
             .with("nodes", busy.ids);
     }
     if (const Told wrong = who_said(blob, {Said::not_here}); !wrong.names.empty()) {
-        const char* though = blob.found && !*blob.found ? "; no owner says who has, so members are asked in turn."
-                                                        : ", though the directory named it; the directory is told.";
-        causes.plain(cause::kPeerHasNot, listed(wrong.names) + " answered that it does not have it" + though)
+        causes.plain(cause::kPeerHasNot, listed(wrong.names) + " answered that it does not have it, though the "
+                                                               "directory named it; the directory is told.")
             .with("nodes", wrong.ids);
     }
     if (const Told lost = who_said(blob, {Said::link_lost, Said::no_answer}); !lost.names.empty()) {

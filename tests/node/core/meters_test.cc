@@ -222,6 +222,7 @@ TEST_CASE("the page says how many peers are in quarantine") {
     page.node.core->on_transfer(peer(1), map);
     page.node.core->on_transfer(peer(1), wire::Have{blob.digest, {2}});  // a lie: it has two
     CHECK(page.says("fastreg_peer_quarantined 1"));
+    CHECK(page.says("fastreg_peer_quarantined_id " + std::to_string(std::stoull(peer(1).brief(), nullptr, 16))));
     CHECK(page.says("fastreg_peers_blamed_total 1"));
 }
 

@@ -363,8 +363,7 @@ TEST_CASE("why: a peer that has it not was named by the directory, or only guess
     }
     SUBCASE("guessed") {
         node.answers = false;
-        CHECK(tells(cause_of(has_it_not(), "peer_has_it_not"),
-                    "peer2 answered that it does not have it; no owner says who has, so members are asked in turn."));
+        CHECK(lacks(has_it_not(), "peer_has_it_not"));
     }
 }
 

@@ -1,0 +1,56 @@
+#include "transfer/second_copies.h"
+
+#include <algorithm>
+
+namespace fastreg::transfer {
+namespace {
+
+using Situation = SecondCopies::Situation;
+
+constexpr int kEndgameAfter = 2;  // tau
+constexpr int kHedgeAfter = 3;    // p90 of the peer
+constexpr int kStuckAfter = 8;    // tau
+constexpr Duration kStuckMin = 500ms;
+
+/// Every request for it is so old that no share holds another one back: a node that trickles must not keep chunks for
+/// ever, however many it was given.
+bool stuck(const Situation& at, ChunkIndex chunk) {
+    return std::ranges::all_of(at.requests.all(), [&](const Request& request) {
+        const bool old = at.now >= request.sent + std::max(kStuckMin, at.tau * kStuckAfter);
+        return request.chunk != chunk || (request.at_peer && old);
+    });
+}
+
+/// The first one always is.
+bool within_share(const Situation& at, ChunkIndex chunk, double share, std::uint64_t spent) {
+    if (at.requests.copies(chunk) >= 2) return false;
+    const std::uint64_t after = spent + at.grid.size_of(chunk);
+    return spent == 0 || static_cast<double>(after) <= share * static_cast<double>(at.grid.blob_size());
+}
+
+}  // namespace
+
+std::vector<ChunkIndex> SecondCopies::for_endgame(const Situation& at, ChunkIndex missing) const {
+    const bool near_end = missing <= at.options.endgame_chunks;
+    std::vector<std::pair<Instant, ChunkIndex>> old;
+    for (const Request& request : at.requests.all()) {
+        if (!request.at_peer || at.now < request.sent + at.tau * kEndgameAfter) continue;
+        const bool within = near_end && within_share(at, request.chunk, at.options.endgame_share, endgame_bytes_);
+        if (within || stuck(at, request.chunk)) old.emplace_back(request.sent, request.chunk);
+    }
+    std::ranges::sort(old);
+    std::vector<ChunkIndex> chunks;
+    for (const auto& [sent, chunk] : old) chunks.push_back(chunk);
+    return chunks;
+}
+
+bool SecondCopies::for_hedge(const Situation& at, const Request& request, Duration p90) const {
+    if (!request.at_peer || at.now < request.sent + hedge_after(at.tau, p90, at.options)) return false;
+    return within_share(at, request.chunk, at.options.hedge_share, hedge_bytes_) || stuck(at, request.chunk);
+}
+
+Duration SecondCopies::hedge_after(Duration tau, Duration p90, const Options& options) {
+    return std::max(options.hedge_floor, (p90.count() > 0 ? p90 : tau) * kHedgeAfter);
+}
+
+}  // namespace fastreg::transfer
