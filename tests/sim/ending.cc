@@ -10,6 +10,7 @@ namespace {
 
 constexpr Duration kHealWithin = 240s;
 constexpr Duration kRestoreWithin = 900s;  // 10 min until who is away is given up, and what it takes then
+constexpr Duration kToldWithin = 180s;     // sooner than holders and owners compare for no reason
 constexpr Duration kQuarantine = 30s;      // of who is avoided for the first time
 
 class Ending {
@@ -59,6 +60,7 @@ class Ending {
         while (!clients_.all_answered() && !world_.failure()) world_.run_for(500ms);  // see Clients::check_stuck()
         if (world_.failure()) return;
         restore_copies();
+        restore_directory();
         if (world_.failure()) return;
         const Instant pardoned = world_.now() + kQuarantine;
         while (!world_.failure() && invariants_.shuns_honest() && world_.now() < pardoned) world_.run_for(5s);
@@ -176,6 +178,39 @@ class Ending {
             if (static_cast<std::size_t>(homes) >= plan_.replicas) continue;
             return blob.digest.brief() + " has " + std::to_string(homes) + " of " + std::to_string(plan_.replicas) +
                    "; " + who_has(blob);
+        }
+        return {};
+    }
+
+    /// Pulls do not show it: for want of a holder they ask the members in turn. Where members are gone, nodes may
+    /// have counted different owners for minutes, and what was lost so comes back with the next comparison.
+    void restore_directory() {
+        const Instant begin = world_.now();
+        const bool gone = std::ranges::any_of(nodes_, [](const auto& node) {
+            return node->running() && node->core().gossip().counts().dead + node->core().gossip().counts().left > 0;
+        });
+        const Instant late = begin + (gone ? kRestoreWithin : kToldWithin);
+        for (auto why = unknown_home(); !why.empty() && !world_.failure(); why = unknown_home()) {
+            if (world_.now() > late) return world_.broken("the directory is not restored: " + why);
+            if (world_.now() == begin) world_.count("directory.waited_for");
+            world_.run_for(5s);
+        }
+    }
+
+    /// One that an owner of its blob does not name, of the owners as the home counts them.
+    [[nodiscard]] std::string unknown_home() const {
+        for (const auto& home : nodes_) {
+            if (!home->running()) continue;
+            for (const auto& blob : home->store().homes()) {
+                const auto& owners = home->core().repo().owners_of(shard_of(blob.digest));
+                for (const auto& owner : nodes_) {
+                    if (!owner->running() || std::ranges::count(owners, owner->id()) == 0) continue;
+                    const auto named = owner->core().directory().named(world_.now(), blob.digest);
+                    if (std::ranges::count(named, home->id(), &directory::Holder::node) > 0) continue;
+                    return "node " + std::to_string(owner->index()) + " does not name node " +
+                           std::to_string(home->index()) + ", a home of " + blob.digest.brief();
+                }
+            }
         }
         return {};
     }

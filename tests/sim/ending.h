@@ -1,5 +1,5 @@
 // The end of a run: the faults stop, and members agree, tags agree, every node gives every blob that was promised,
-// copies are restored, and no honest node is shunned.
+// copies are restored, the directory names them, and no honest node is shunned.
 #pragma once
 
 #include "tests/sim/stage.h"

@@ -136,6 +136,10 @@ void Port::fetch(node::Fetch order) {
     fetches_[order.request] = {order.from, grid.size_of(order.chunk), 0, std::move(order.landing), false};
     send_data(order.from, order.address,
               wire::GetChunk{order.request, order.digest, order.blob_size, order.chunk, order.urgent});
+    const std::size_t source = network_.of(order.from);
+    if (source != Network::kNobody && std::exchange(network_.breaks_next_chunk_, false)) {
+        network_.break_links(index_, source);
+    }
 }
 
 void Port::cancel_fetch(NodeId from, RequestId request) {
@@ -391,6 +395,7 @@ void Network::block(std::size_t from, std::size_t to, bool is_blocked) {
 
 void Network::heal() {
     blocked_.clear();
+    breaks_next_chunk_ = false;
     options.loss = 0;
     for (Host& host : hosts_) host.rate = 0;
 }

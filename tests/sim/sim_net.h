@@ -119,6 +119,8 @@ class Network {
     void split_off(std::set<std::size_t> part) { part_ = std::move(part); }
     void heal();
     void break_links(std::size_t a, std::size_t b);
+    /// The links between the next node that asks for a chunk and the one that it asks; chance hardly meets that moment.
+    void break_under_next_chunk() { breaks_next_chunk_ = true; }
     void set_lie(std::size_t index, Lie lie) { hosts_[index].lie = lie; }
     [[nodiscard]] Lie lie_of(std::size_t index) const { return hosts_[index].lie; }
     /// It speaks the version before, until it is told to stop.
@@ -186,6 +188,7 @@ class Network {
     std::map<LinkKey, Link> links_;
     std::set<std::pair<std::size_t, std::size_t>> blocked_;
     std::set<std::size_t> part_;
+    bool breaks_next_chunk_ = false;
     std::map<std::pair<std::size_t, std::size_t>, Instant> late_last_;  // late frames keep their order, too
     std::map<std::uint64_t, Instant> heard_;  // by the hash of a frame, to count those that come twice
 };

@@ -51,6 +51,7 @@ void Striker::strike(Fault fault) {
             break;
         case Fault::link_break:
             network_.break_links(i, other);
+            network_.break_under_next_chunk();
             break;
         case Fault::partition:
         case Fault::one_way_cut:
