@@ -28,24 +28,31 @@ void print_list(const char* name, const std::vector<double>& values, const char*
     std::printf("]%s\n", behind);
 }
 
-/// What is wrong with this node under a condition; bench/spread_faults has them in words.
-Fault fault_of(std::string_view condition, std::size_t node, Instant some_time) {
+/// bench/spread_faults has them in words.
+constexpr std::string_view kConditions[] = {"",     "slow",  "unequal", "deaths", "stops", "churn",
+                                            "full", "liars", "fetcher", "zones",  "thin"};
+
+/// What is wrong with this node under a condition; `after`: some time between the start and the bound.
+Fault fault_of(std::string_view condition, std::size_t node, Instant start, Duration after) {
     Fault fault;
     if (condition == "slow") {
         if (node % 100 == 50) fault.uplink = 0.01;
     } else if (condition == "unequal") {
         fault.uplink = node % 2 == 0 ? 0.5 : 1.5;
-    } else if (condition == "deaths") {
-        if (node % 4 == 0) fault.dies = some_time;
+    } else if (condition == "deaths" || condition == "churn") {
+        if (node % 4 == 0) fault.dies = start + after;
+        if (node % 4 == 1 && condition == "churn") fault.late = after;
+    } else if (condition == "stops") {
+        if (node % 4 == 0) fault.stops = start + after;
+    } else if (condition == "full") {
+        if (node % 100 == 50) fault.disk_full = start + after;
     } else if (condition == "liars") {
-        if (node % 10 >= 7) fault.dies = some_time;
-        fault.bad_chunks = node % 40 == 1;
-        fault.forged_chain = node % 40 == 11;
-        fault.silent = node % 40 == 21;
-        fault.trickles = node % 40 == 31;
-    } else if (!condition.empty() && condition != "zones" && condition != "thin") {
-        std::fprintf(stderr, "spread: the conditions are slow, unequal, deaths, liars, zones and thin\n");
-        std::exit(2);
+        if (node % 10 >= 7) fault.dies = start + after;
+        fault.bad_chunks = node % 50 == 1;
+        fault.forged_chain = node % 50 == 11;
+        fault.silent = node % 50 == 21;
+        fault.trickles = node % 50 == 31;
+        fault.withholds_last = node % 50 == 41;
     }
     return fault;
 }
@@ -53,8 +60,9 @@ Fault fault_of(std::string_view condition, std::size_t node, Instant some_time) 
 }  // namespace
 
 int main(int argc, char** argv) {
-    if (argc != 6 && argc != 7) {
-        std::fprintf(stderr, "spread NODES BYTES BYTES_PER_SECOND RTT_US SEED [slow|unequal|deaths|liars|zones|thin]\n");
+    const std::string_view condition = argc == 7 ? argv[6] : "";
+    if (argc < 6 || argc > 7 || std::ranges::count(kConditions, condition) == 0) {
+        std::fprintf(stderr, "spread NODES BYTES BYTES_PER_SECOND RTT_US SEED [a condition of bench/spread_faults]\n");
         return 2;
     }
     SimOptions options;
@@ -72,20 +80,21 @@ int main(int argc, char** argv) {
     options.rack = kRack;
     options.rtt = std::chrono::microseconds(std::strtol(argv[4], nullptr, 10));
     options.seed = std::strtoul(argv[5], nullptr, 10);
-    const std::string_view condition = argc == 7 ? argv[6] : "";
+    if (condition == "fetcher") options.registry = 1;
     if (condition == "zones" || condition == "thin") options.zones = 2;
     options.zone_link = condition == "thin" ? 0.5 : 4;
     SwarmSim sim(options);
+    if (condition == "fetcher") sim.fault(0).dies = sim.now() + options.blob_time * 3 / 10;
     Rng moments(options.seed);
-    std::vector<std::size_t> counted;  // honest, and alive to the end
+    std::vector<std::size_t> counted;  // honest, with a whole uplink or half of one, and alive to the end
     std::set<NodeId> liars;
     for (std::size_t node = 1; node <= options.nodes; ++node) {
-        const Instant some_time = sim.now() + options.blob_time * static_cast<std::int64_t>(moments.below(1000)) / 1000;
-        const Fault& fault = sim.fault(node) = fault_of(condition, node, some_time);
+        const Duration after = options.blob_time * static_cast<std::int64_t>(moments.below(1000)) / 1000;
+        const Fault& fault = sim.fault(node) = fault_of(condition, node, sim.now(), after);
         fault.forged_chain ? sim.make_complete(node) : sim.add_reader(node);
-        if (fault.bad_chunks || fault.forged_chain || fault.silent || fault.trickles) {
+        if (fault.bad_chunks || fault.forged_chain || fault.silent || fault.trickles || fault.withholds_last) {
             liars.insert(sim.id(node));
-        } else if (!fault.dies) {
+        } else if (!fault.dies && !fault.stops && fault.uplink >= 0.5) {
             counted.push_back(node);
         }
     }
@@ -115,8 +124,10 @@ int main(int argc, char** argv) {
     std::fprintf(stderr, "\n");
 
     std::vector<double> took;
+    Duration stall{};
     std::set<NodeId> liars_named, honest_named;
     for (const std::size_t node : counted) {
+        stall = std::max(stall, sim.outcome(node).stall);
         for (const NodeId& id : sim.outcome(node).blamed) (liars.contains(id) ? liars_named : honest_named).insert(id);
         if (sim.outcome(node).completed) took.push_back(seconds_of(sim.outcome(node).took));
     }
@@ -126,8 +137,8 @@ int main(int argc, char** argv) {
                 options.nodes, options.chunks, seconds_of(options.blob_time), counted.size() - took.size(),
                 sim.ratios().duplicates, sim.sent(0), static_cast<unsigned long long>(sim.messages()),
                 std::chrono::duration<double>(std::chrono::steady_clock::now() - real).count());
-    std::printf("\"liars_named\": %zu, \"honest_named\": %zu, \"crossed\": %.3f,\n", liars_named.size(),
-                honest_named.size(), sim.crossed());
+    std::printf("\"liars_named\": %zu, \"honest_named\": %zu, \"crossed\": %.3f, \"stall_s\": %.3f,\n",
+                liars_named.size(), honest_named.size(), sim.crossed(), seconds_of(stall));
     print_list("took_s", took, ",");
     std::printf("\"step_s\": %.5f, \"parts\": [\n", seconds_of(step));
     for (std::size_t i = 0; i < parts.size(); ++i) {

@@ -127,6 +127,39 @@ TEST_CASE("a third of the swarm dies and a tenth lies: the rest finishes with th
     }
 }
 
+TEST_CASE("a quarter stops, one withholds the last chunk, a disk fills up: nobody else stands still for 500 ms") {
+    for (const std::string_view fault : {"stops", "withholds", "full"}) {
+        CAPTURE(fault);
+        SwarmSim sim(small(16, 256));
+        const Instant then = sim.now() + sim.bound() * 3 / 10;
+        for (std::size_t n = 1; n <= 16; ++n) {
+            sim.add_reader(n);
+            if (fault == "stops" && n % 4 == 0) sim.fault(n).stops = then;
+        }
+        sim.fault(5).withholds_last = fault == "withholds";
+        if (fault == "full") sim.fault(5).disk_full = then;
+        sim.run(20s);
+        const auto r = report(sim, fault.data());
+        CHECK(r.unfinished == 0);
+        CHECK(r.max <= 1.3);
+        for (std::size_t n = 1; n <= 16; ++n) {
+            CHECK(sim.outcome(n).stall <= 500ms);
+            CHECK(sim.outcome(n).blamed.empty());
+        }
+    }
+}
+
+TEST_CASE("the node that fetches from the registry dies: the next one goes on, and all finish") {
+    SimOptions options = small(16, 256);
+    options.registry = 1;
+    SwarmSim sim(options);
+    sim.fault(0).dies = sim.now() + sim.bound() * 3 / 10;
+    sim.run(20s);
+    const auto r = report(sim, "the fetcher dies");
+    CHECK(r.unfinished == 0);
+    CHECK(r.max * seconds_of(sim.bound()) <= 1.2 * seconds_of(sim.bound()) + seconds_of(options.take_over));
+}
+
 TEST_CASE("the only source stops answering: the link is dropped and the download fails by itself") {
     // Waiting for ever is the one thing a client cannot recover from.
     SwarmSim sim(small(1));

@@ -8,6 +8,7 @@ namespace fastreg::transfer {
 namespace {
 constexpr unsigned kQuanta = 16;
 constexpr unsigned kWindow = 4;  // quanta, and what fills the way there and back: TCP opens its window so far
+constexpr ChunkIndex kPassingWindow = 16;
 constexpr std::uint64_t kFrameHead = 16;   // bytes
 constexpr std::uint64_t kPacketHead = 66;  // Ethernet, IP, TCP with time stamps
 constexpr std::uint64_t kAcknowledged = 17'896;  // bytes: two packets on an MTU of 9,000
@@ -40,9 +41,11 @@ struct SwarmSim::Node : LocalBlobs {
     bool complete = false;
     bool dead = false;
     bool reads = false;
+    bool passes = false;  // its disk is full
     std::uint64_t read_from = 0;
     std::uint64_t read_to = UINT64_MAX;
     Instant started;
+    Instant moved = Instant::never();  // a piece of a chunk came
     Instant timer = Instant::never();
     ChunkMap have;
     std::vector<std::shared_ptr<Flow>> flows;
@@ -146,6 +149,12 @@ void SwarmSim::at(Instant when, std::function<void()> what) {
 void SwarmSim::kill(std::size_t n) {
     nodes_[n]->dead = true;
     std::erase(holders_, n);
+    if (options_.registry > 0 && n == fetcher_ && !nodes_[n]->complete && n < options_.nodes) {
+        at(now_ + options_.take_over, [this] {
+            ++fetcher_;
+            fetch_from_registry(fetcher_, nodes_[fetcher_]->have.first_missing());
+        });
+    }
     for (std::size_t other = 0; other < nodes_.size(); ++other) {
         if (other == n || nodes_[other]->dead) continue;
         at(now_ + options_.rtt, [this, other, n] {
@@ -161,14 +170,15 @@ void SwarmSim::run(Duration limit) {
     for (std::size_t n = 0; n < nodes_.size(); ++n) {
         Node& node = *nodes_[n];
         if (node.fault.dies) at(*node.fault.dies, [this, n] { kill(n); });
+        if (node.fault.stops) at(*node.fault.stops, [&node] { node.dead = true; });
         if (node.complete) continue;
         const auto late = static_cast<std::int64_t>(rng_.unit() * static_cast<double>(options_.start_spread.count()));
         const Duration waits = n > 1 ? options_.head_start : Duration{};
-        at(now_ + waits + Duration(late), [this, n] {
+        at(now_ + waits + node.fault.late + Duration(late), [this, n] {
             Node& me = *nodes_[n];
             me.started = now_;
             me.core->want(now_, digest_, grid_.blob_size(), {}, {}, me.out);
-            if (n == 0) fetch_from_registry(0);
+            if (n == 0) fetch_from_registry(0, 0);
             if (me.reads) me.core->add_reader(now_, digest_, 1, me.read_from, me.read_to, me.out);
             drain(n);
         });
@@ -187,15 +197,32 @@ void SwarmSim::run(Duration limit) {
     }
 }
 
-void SwarmSim::fetch_from_registry(ChunkIndex chunk) {
+void SwarmSim::fetch_from_registry(std::size_t n, ChunkIndex chunk) {
     const double takes = seconds_of(options_.blob_time) / options_.chunks / options_.registry;
-    at(now_ + Duration(static_cast<std::int64_t>(takes * 1e9)), [this, chunk] {
-        Node& me = *nodes_[0];
-        if (me.dead) return;
+    at(now_ + Duration(static_cast<std::int64_t>(takes * 1e9)), [this, n, chunk] {
+        Node& me = *nodes_[n];
+        if (me.dead || me.complete) return;
+        note_payload(me);
         me.core->on_first_hand(now_, digest_, chunk, grid_.is_last(chunk) ? Bytes{} : link(0, chunk + 1), me.out);
-        drain(0);
-        if (!grid_.is_last(chunk)) fetch_from_registry(chunk + 1);
+        drain(n);
+        if (!grid_.is_last(chunk)) fetch_from_registry(n, chunk + 1);
     });
+}
+
+void SwarmSim::note_payload(Node& node) const {
+    if (node.moved != Instant::never()) node.result.stall = std::max(node.result.stall, now_ - node.moved);
+    node.moved = now_;
+}
+
+/// Its reader takes what has come; with the last byte the node is done, and has nothing for others.
+void SwarmSim::pass_on(std::size_t n) {
+    Node& node = *nodes_[n];
+    if (node.result.completed) return;
+    node.read_from = node.core->verified_run(digest_, node.read_from);
+    if (node.read_from < blob_size()) return node.core->move_reader(now_, digest_, 1, node.read_from, node.out);
+    node.result.completed = true;
+    node.result.took = now_ - node.started;
+    node.core->cancel(now_, digest_, node.out);
 }
 
 void SwarmSim::drain(std::size_t n) {
@@ -319,6 +346,11 @@ void SwarmSim::handle(std::size_t n, Action& action) {
         node.core->on_chain(now_, digest_, chain(0), node.out);
     } else if (auto* have = std::get_if<Have>(&action)) {
         node.have.set(have->chunk);
+        if (node.passes) pass_on(n);
+    } else if (std::holds_alternative<NoRoom>(action)) {
+        node.passes = true;
+        node.core->pass(now_, digest_, node.have, kPassingWindow, node.out);
+        pass_on(n);
     } else if (auto* lost = std::get_if<Unverify>(&action)) {
         for (const ChunkIndex i : lost->chunks) node.have.clear(i);
     } else if (auto* progress = std::get_if<Progress>(&action)) {
@@ -329,7 +361,7 @@ void SwarmSim::handle(std::size_t n, Action& action) {
         if (!progress->complete) {
             node.result.prefix_before_end = std::max(node.result.prefix_before_end, progress->verified_prefix);
         }
-        if (node.reads && node.core->downloading(digest_)) {
+        if (node.reads && !node.passes && node.core->downloading(digest_)) {
             node.core->move_reader(now_, digest_, 1, node.core->verified_run(digest_, node.read_from), node.out);
         }
     } else if (std::holds_alternative<Completed>(action)) {
@@ -348,7 +380,7 @@ void SwarmSim::handle(std::size_t n, Action& action) {
 
 void SwarmSim::start_flow(std::size_t from, const ServeChunk& serve) {
     Node& node = *nodes_[from];
-    if (node.fault.silent) return;
+    if (node.fault.silent || (node.fault.withholds_last && grid_.is_last(serve.chunk))) return;
     if (node.fault.trickles) {
         trickle(index_of(serve.to), from, serve.request);
         return;
@@ -453,6 +485,7 @@ void SwarmSim::on_quantum(std::size_t to, const std::shared_ptr<Flow>& flow) {
     const auto it = node.fetches.find(flow->request);
     if (it == node.fetches.end()) return;
     ++flow->received;
+    note_payload(node);
     node.core->on_bytes(now_, id(flow->from), flow->request, flow->length / kQuanta);
     if (flow->received < kQuanta) return;
 
@@ -469,8 +502,9 @@ void SwarmSim::on_quantum(std::size_t to, const std::shared_ptr<Flow>& flow) {
     } else {
         holds = holds && version == 0;
     }
-    node.core->on_chunk(now_, id(flow->from), flow->request, digest_, fetch.chunk,
-                        {holds ? ChunkOutcome::stored : ChunkOutcome::bad_link, flow->length}, node.out);
+    const bool full = !node.passes && now_ >= node.fault.disk_full.value_or(Instant::never());
+    const auto outcome = full ? ChunkOutcome::disk_full : holds ? ChunkOutcome::stored : ChunkOutcome::bad_link;
+    node.core->on_chunk(now_, id(flow->from), flow->request, digest_, fetch.chunk, {outcome, flow->length}, node.out);
     drain(to);
 }
 

@@ -36,7 +36,9 @@ struct SimOptions {
     std::uint64_t socket_buffer = 0;  // bytes, of chunks of kChunkSizeMin
     bool names_downloaders = true;  // the directory does, besides complete holders
     /// Not 0: node 0 has nothing at first, and gets the blob in order from a registry, at so many times the line rate.
+    /// Should it die, the next node goes on after `take_over`.
     double registry = 0;
+    Duration take_over = 700ms;  // directory::Options::renewed_after_link
     /// Racks, or nodes where there are none, are in them by turns. What leaves a zone takes one link of `zone_link`
     /// times the line rate. Chunks queue there; messages do not, as under fair queueing.
     std::size_t zones = 1;
@@ -50,9 +52,13 @@ struct Fault {
     bool forged_chain = false;   // and its chain is made up; it claims to be complete
     bool silent = false;         // takes requests, sends no byte
     bool trickles = false;       // one byte per 300 ms, true map
+    bool withholds_last = false; // takes requests for the last chunk, and sends no byte of it
     double uplink = 1;           // times the line rate
     double bad_share = 1;        // of its chunks, with bad_chunks
     std::optional<Instant> dies; // link down seen by all one RTT later
+    std::optional<Instant> stops;      // or is cut off: nothing comes from it, and nobody is told
+    std::optional<Instant> disk_full;  // from then on the blob passes through to its reader
+    Duration late{};                   // it begins so much later than the others
 };
 
 class SwarmSim {
@@ -77,6 +83,7 @@ class SwarmSim {
         bool failed = false;
         Duration took{};
         Duration first_byte{};
+        Duration stall{};                  // the longest time from one piece of a chunk to the next, of any
         std::uint64_t bytes = 0;           // of chunks, that crossed the downlink
         std::uint64_t prefix = 0;          // streamable
         std::uint64_t prefix_before_end = 0;  // the largest one reported before completion
@@ -121,7 +128,9 @@ class SwarmSim {
         }
     };
     void at(Instant when, std::function<void()> what);
-    void fetch_from_registry(ChunkIndex chunk);
+    void fetch_from_registry(std::size_t n, ChunkIndex chunk);
+    void pass_on(std::size_t n);
+    void note_payload(Node& node) const;
     void drain(std::size_t n);
     void handle(std::size_t n, Action& action);
     void say(std::size_t from, std::size_t to, wire::TransferMessage message);
@@ -155,6 +164,7 @@ class SwarmSim {
     std::vector<Instant> zone_link_free_;  // by the zone that sends
     std::uint64_t quanta_crossed_ = 0;
     unsigned window_ = 0;  // quanta of one chunk that may be under way
+    std::size_t fetcher_ = 0;     // from the registry
     std::size_t first_open_ = 0;  // all nodes before it have ended
 };
 
