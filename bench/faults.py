@@ -2,17 +2,21 @@
 and bench/fanout_faults."""
 import glob
 import os
+import pathlib
 import shutil
 import signal
 import time
+import urllib.parse
 
 import rig
 
-MOVES = 4096  # bytes in 50 ms: more than gossip
+MOVES = 4096  # bytes of chunks in 50 ms
+QUARANTINE = 25  # seconds: a little less than a liar is avoided for the first time
+NO_CHUNK = 200  # bytes of each packet: more than an acknowledgement or a message has, of which a stalled node gets many
 
 
 class Fault:
-    """Passed to Swarm.pull_everywhere as `watch`; strikes `after` seconds from the start of it."""
+    """Passed to Swarm.pull_everywhere as `fault`; strikes `after` seconds from the start of it."""
 
     def __init__(self, mesh, nodes, after):
         self.mesh, self.after = mesh, after
@@ -25,12 +29,30 @@ class Fault:
         count = max(1, self.mesh.count // 4)
         return set(range(1, self.mesh.count + 1, self.mesh.count // count)[:count])
 
+    def prepare(self, work):
+        """Before the clients begin, who will ask for that."""
+
     def strike(self):
         raise NotImplementedError
+
+    def happened(self):
+        """False for a run that would show nothing."""
+        return True
+
+    def named(self, number):
+        """Another node says so in `fastreg peers` and in its metrics; or has logged it, if its quarantine may be over."""
+        liar = self.nodes[number].status()["node_id"]
+        others = [node for other, node in self.nodes.items() if other not in self.lost]
+        if time.monotonic() > self.began + QUARANTINE:
+            return any(f"peer.blamed peer={liar[:8]}" in pathlib.Path(f"{node.dir}.log").read_text() for node in others)
+        return any(node.metric("fastreg_peer_quarantined_id") == int(liar[:8], 16) and
+                   any(peer["node_id"] == liar and peer["quarantined"] for peer in node.peers()) for node in others)
 
     def mend(self):
         """For a next round, which begins when every node knows of all others again, and nothing moves any more: what a
         node was fetching it goes on to fetch without its client."""
+        if not self.happened():
+            raise RuntimeError(f"the fault {type(self).__name__.lower()} had no effect that the nodes tell of")
         self.undo()
         for node in self.nodes.values():
             node.sees(len(self.nodes))
@@ -45,16 +67,20 @@ class Fault:
         raise NotImplementedError
 
     def received(self, number):
+        """Bytes of chunks so far, rather too few."""
         with open(f"/proc/{self.nodes[number].pid}/net/dev") as f:
-            return next(int(line.split(":")[1].split()[0]) for line in f if line.strip().startswith("eth0:"))
+            size, packets = next(line.split(":")[1].split()[:2] for line in f if line.strip().startswith("eth0:"))
+        return int(size) - NO_CHUNK * int(packets)
 
-    def __call__(self, curls):
-        begin, struck = time.monotonic(), False
-        living = [number for number in range(1, len(curls) + 1) if number not in self.lost]
+    def watch(self, clients):
+        """Until those that live have ended; the numbers of the others."""
+        begin = self.began = time.monotonic()
+        struck = False
+        living = [number for number in range(1, len(clients) + 1) if number not in self.lost]
         last = {number: (self.received(number), begin) for number in living}
         self.stalls = dict.fromkeys(living, 0.0)
         ended = set()
-        while any(curls[number - 1].poll() is None for number in living):
+        while not all(clients[number - 1].over for number in living):
             time.sleep(0.05)
             now = time.monotonic()
             if not struck and now >= begin + self.after:
@@ -69,7 +95,7 @@ class Fault:
                 if number in ended:
                     continue
                 got, moved = self.received(number), last[number][1]
-                over = curls[number - 1].poll() is not None
+                over = clients[number - 1].over
                 if over:
                     ended.add(number)
                 if over or got - last[number][0] >= MOVES:
@@ -171,6 +197,9 @@ class Full(Fault):
     def strike(self):
         """It is full when it is."""
 
+    def happened(self):
+        return self.node.metric("fastreg_disk_full_total") > 0
+
     def undo(self):
         self.node.stop()
         del self.node.flags[-2:]
@@ -192,13 +221,96 @@ class Wrong(Fault):
                         f.seek(at)
                         f.write(b"wrong")
 
+    def happened(self):
+        return all(map(self.named, self.lost))
+
     def undo(self):
-        """As a new node: the others would not ask this one for a while."""
         for number in self.lost:
-            self.nodes[number].stop()
-            shutil.rmtree(self.nodes[number].dir)
-            self.nodes[number].start()
+            renew(self.nodes[number])
 
 
-ALL = {"kill": Kill, "stop": Stop, "cut": Cut, "slow": Slow, "full": Full, "wrong": Wrong}
+class Liar(Fault):
+    """Behind bench/liar.py from the start."""
+    PORT = 7947
+
+    def chosen(self):
+        return {1 + self.mesh.count // 2}
+
+    def kinds(self):
+        """Of liar.py, by the number of the host."""
+        return dict.fromkeys(self.lost, type(self).__name__.lower())
+
+    def prepare(self, work):
+        self.proxies = {}
+        for number, kind in self.kinds().items():
+            node, blob = self.nodes[number], work[number - 1][0]
+            path, log = os.path.join(self.mesh.rig.fast, "truth"), self.mesh.rig.path(f"liar{number}.log")
+            with open(path, "wb") as f, open(log, "w"):
+                f.write(blob.data)
+            proxy = self.mesh.rig.spawn("/usr/bin/python3", os.path.join(rig.ROOT, "bench", "liar.py"), kind, node.address,
+                                        str(self.PORT), path, ns=node.ns, log=log)
+            self.proxies[number] = (proxy, pathlib.Path(log))
+            rig.until(lambda number=number: self.said(number, "ready"), "bench/liar.py listens")
+            node.stop()
+            node.transfer_listen = f"127.0.0.1:{self.PORT}"
+            node.start()
+            node.sees(len(self.nodes))
+            work[number - 1] = [one._replace(url=node.url + urllib.parse.urlsplit(one.url).path) for one in work[number - 1]]
+            if kind == "forge":  # the word of a whole copy on the chain is taken at once
+                rig.run("curl", "-sSf", "-o", "/dev/null", work[number - 1][0].url, ns=node.ns)
+
+    def said(self, number, word):
+        return word in self.proxies[number][1].read_text().split()
+
+    def strike(self):
+        """It lies whenever it is asked."""
+
+    def happened(self):
+        # The last chunk may not have been asked of it. Who sends nothing, or little, proves no lie and is not named.
+        return all(kind == "withhold" or (self.said(number, "lied") and (kind != "forge" or self.named(number)))
+                   for number, kind in self.kinds().items())
+
+    def undo(self):
+        for number, (proxy, _) in self.proxies.items():
+            proxy.terminate()
+            proxy.wait()
+            self.nodes[number].transfer_listen = f"{self.nodes[number].address}:0"
+            renew(self.nodes[number])
+
+
+class Mute(Liar):
+    """One node takes requests for chunks that it has, and never answers."""
+
+
+class Trickle(Liar):
+    """One node sends a byte every 300 ms."""
+
+
+class Withhold(Liar):
+    """One node gives all but the last chunk."""
+
+
+class Forge(Liar):
+    """One node has the blob, and gives other chunks with a chain that fits them."""
+
+
+class Liars(Liar):
+    """Four nodes lie: one forges, one is mute, one trickles, one withholds the last chunk."""
+
+    def chosen(self):
+        return set(self.kinds())
+
+    def kinds(self):
+        return {1 + i * self.mesh.count // 4: kind for i, kind in enumerate(("forge", "mute", "trickle", "withhold"))}
+
+
+def renew(node):
+    """As a new node: the others would not ask this one for a while."""
+    node.stop()
+    shutil.rmtree(node.dir)
+    node.start()
+
+
+ALL = {"kill": Kill, "stop": Stop, "cut": Cut, "slow": Slow, "full": Full, "wrong": Wrong, "liars": Liars}
+SINGLE_LIARS = {"mute": Mute, "trickle": Trickle, "withhold": Withhold, "forge": Forge}
 OF_A_REGISTRY = {"fetcher": Fetcher}  # where the source is one

@@ -6,6 +6,7 @@ two are interleaved. Everything a benchmark starts dies with it, also when it is
 import argparse
 import contextlib
 import ctypes
+import functools
 import glob
 import hashlib
 import json
@@ -55,16 +56,23 @@ def run(*command, ns=None, check=True, **options):
     return done.stdout
 
 
+@functools.cache
 def program(name):
     """A C++ program of bench/, built when it is missing or old; or from $BENCH_PROGRAMS."""
     if given := os.environ.get("BENCH_PROGRAMS"):
         return os.path.join(given, name)
-    folder = os.path.join(ROOT, "build", "bench")
-    if not os.path.exists(os.path.join(folder, "build.ninja")):
-        run("meson", "setup", folder, "--buildtype=debugoptimized", "-Dtests=false", "-Dbench=true",
-            "-Db_staticpic=false", cwd=ROOT, env={**os.environ, "CCACHE_NOHASHDIR": "1"})
-    run("ninja", "-j2", "-C", folder, f"bench/{name}")
-    return os.path.join(folder, "bench", name)
+    run(os.path.join(ROOT, "tools", "build"), "bench", f"bench/{name}")
+    return os.path.join(ROOT, "build", "bench", "bench", name)
+
+
+def simulate(name, *words):
+    """The figures of one run of such a program; its progress goes to our stderr."""
+    return json.loads(subprocess.run([program(name), *map(str, words)], stdout=subprocess.PIPE, check=True).stdout)
+
+
+def reached(seconds):
+    """Of a simulation, which says -1 for never: that misses any target."""
+    return 1e9 if seconds < 0 else seconds
 
 
 @contextlib.contextmanager
@@ -205,14 +213,14 @@ class Rig:
         if not os.access(FASTREG, os.X_OK):
             raise SystemExit("no build/release/fastreg: run tools/build first, or set FASTREG")
         self.processes, self.namespaces = [], []
-        self.root = tempfile.mkdtemp(prefix="fastreg-bench-")
-        self.fast = tempfile.mkdtemp(prefix="fastreg-bench-", dir="/dev/shm")  # pulled bodies, to be checked
+        self.root = tempfile.mkdtemp(prefix=f"fastreg-bench-{os.getpid()}-")
+        self.fast = tempfile.mkdtemp(prefix=f"fastreg-bench-{os.getpid()}-", dir="/dev/shm")  # bodies
 
     def __enter__(self):
         for sig in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
             signal.signal(sig, lambda number, _: sys.exit(128 + number))
         try:
-            _remove_stale_namespaces()
+            _remove_what_killed_runs_left()
         except BaseException:
             self.__exit__()
             raise
@@ -232,11 +240,8 @@ class Rig:
                 process.wait()
         for name in self.namespaces:
             _remove_namespace(name)
-        with open("/proc/mounts") as f:
-            for place in [line.split()[1] for line in f if line.split()[1].startswith(self.root + "/")]:
-                run("umount", "-l", place, check=False)
-        shutil.rmtree(self.root, ignore_errors=True)
-        shutil.rmtree(self.fast, ignore_errors=True)
+        _remove_folder(self.root)
+        _remove_folder(self.fast)
 
     def path(self, *parts):
         return os.path.join(self.root, *parts)
@@ -324,11 +329,22 @@ def _remove_namespace(name):
     run("ip", "netns", "del", name, check=False)
 
 
-def _remove_stale_namespaces():
+def _remove_folder(path):
+    with open("/proc/mounts") as f:
+        for place in [line.split()[1] for line in f if line.split()[1].startswith(path + "/")]:
+            run("umount", "-l", place, check=False)
+    shutil.rmtree(path, ignore_errors=True)
+
+
+def _remove_what_killed_runs_left():
     for line in run("ip", "netns", "list", check=False).splitlines():
         name = (line.split() or [""])[0]
         if name.startswith("frb-") and not os.path.exists(f"/proc/{name.split('-')[1]}"):
             _remove_namespace(name)
+    for folder in {tempfile.gettempdir(), "/dev/shm"}:
+        for path in glob.glob(f"{folder}/fastreg-bench-*-*"):
+            if not os.path.exists(f"/proc/{os.path.basename(path).split('-')[2]}"):
+                _remove_folder(path)
 
 
 def reachable(url, ns):
@@ -343,6 +359,7 @@ class Node:
         self.rig, self.label, self.ns, self.address, self.flags = rig, label, ns, address, list(flags)
         self.dir = rig.path(label)
         self.join = join
+        self.transfer_listen = f"{address}:0"
         self.process = None
         self.start()
 
@@ -355,7 +372,7 @@ class Node:
         self.process = self.rig.spawn(
             FASTREG, "serve", "--data-dir", self.dir, "--name", self.label, "--advertise-addr", self.address,
             "--http-listen", f"{self.address}:0", "--gossip-listen", f"{self.address}:0",
-            "--transfer-listen", f"{self.address}:0", "--replicas", "1", "--remote-writes", "allow",
+            "--transfer-listen", self.transfer_listen, "--replicas", "1", "--remote-writes", "allow",
             "--log-level", "warn", *key, *self.flags, ns=self.ns, log=self.rig.path(self.label + ".log"))
         until(lambda: os.path.exists(ready_file) or self.process.poll() is not None, f"{self.label} is ready")
         if self.process.poll() is not None:
@@ -379,6 +396,13 @@ class Node:
 
     def status(self):
         return json.loads(run(FASTREG, "status", "--json", "--data-dir", self.dir))
+
+    def peers(self):
+        return json.loads(run(FASTREG, "peers", "--json", "--data-dir", self.dir))
+
+    def metric(self, name):
+        page = run("curl", "-sSf", "--unix-socket", self.ready["admin"], "http://node/metrics")
+        return next(float(line.split()[1]) for line in page.splitlines() if line.startswith(name + " "))
 
     def blob(self, digest):
         return json.loads(run(FASTREG, "blob", digest, "--json", "--data-dir", self.dir))

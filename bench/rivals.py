@@ -18,7 +18,7 @@ def direct(mesh, path, digest, size):
     """Every host from one docker-registry at the source: no sharing."""
     url = mesh.rig.docker_registry(mesh.hosts[0], mesh.address(0))
     rig.push(url, "bench/direct", path, digest, mesh.hosts[0])
-    blob = swarm.Blob(f"{url}/v2/bench/direct/blobs/{digest}", digest, size)
+    blob = swarm.Blob.of_file(url, "bench/direct", path, digest)
     times, busy = mesh.pull_everywhere([[blob]] * mesh.count)
     return [end for _, end in times], busy
 
@@ -29,8 +29,8 @@ def pull_through(mesh, path, digest, size):
     rig.push(url, "bench/cached", path, digest, mesh.hosts[0])
     caches = [mesh.rig.docker_registry(host, mesh.address(number), mirror_of=url)
               for number, host in enumerate(mesh.hosts[1:], 1)]
-    times, busy = mesh.pull_everywhere(
-        [[swarm.Blob(f"{cache}/v2/bench/cached/blobs/{digest}", digest, size)] for cache in caches])
+    blob = swarm.Blob.of_file(url, "bench/cached", path, digest)
+    times, busy = mesh.pull_everywhere([[blob._replace(url=blob.url.replace(url, cache))] for cache in caches])
     return [end for _, end in times], busy
 
 

@@ -313,6 +313,17 @@ class Sim {
         }
     }
 
+    /// A hundredth of the nodes is cut off for a minute.
+    void rack() {
+        const auto rest = static_cast<Index>(world_.nodes.size() - world_.nodes.size() / 100);
+        world_.split([&](Index n) { return n < rest ? 1 : 2; });
+        world_.run(60s);
+        put("dead_share", static_cast<double>(world_.nodes[0].core->counts().dead) /
+                              static_cast<double>(world_.nodes.size() - rest));
+        world_.split([](Index) { return 0; });
+        put("healed_s", world_.run_until(300s, [&] { return world_.whole() == world_.running(); }));
+    }
+
     /// The seeds are gone for good; a tenth of the others restart and have only their memory.
     void seedless() {
         for (const Index seed : seeds_) world_.unplug(seed);
@@ -417,7 +428,8 @@ class Sim {
         {"assemble", &Sim::assemble}, {"start", &Sim::start},         {"steady", &Sim::steady},       {"join", &Sim::join},
         {"crash", &Sim::crash},       {"restarts", &Sim::restarts},   {"tenth", &Sim::tenth},
         {"partition", &Sim::partition}, {"seedless", &Sim::seedless}, {"power", &Sim::power},
-        {"slow", &Sim::slow},         {"flapping", &Sim::flapping},   {"faults", &Sim::faults}};
+        {"slow", &Sim::slow},         {"flapping", &Sim::flapping},   {"faults", &Sim::faults},
+        {"rack", &Sim::rack}};
 };
 
 }  // namespace

@@ -7,7 +7,6 @@ at the end, also when the run is interrupted.
 import collections
 import hashlib
 import http.client
-import json
 import os
 import re
 import socket
@@ -16,13 +15,22 @@ import tempfile
 import threading
 import time
 
+import readers
 import rig
 
 BURST = "64kb"
 BUSY = 0.70  # above this share of the processors a run tells of the machine, not of the mesh
 
 
-Blob = collections.namedtuple("Blob", "url digest size")
+class Blob(collections.namedtuple("Blob", "url digest data")):
+    @property
+    def size(self):
+        return len(self.data)
+
+    @classmethod
+    def of_file(cls, url, repository, path, digest):
+        with open(path, "rb") as f:
+            return cls(f"{url}/v2/{repository}/blobs/{digest}", digest, f.read())
 
 
 class Swarm:
@@ -54,6 +62,8 @@ class Swarm:
         bridge = self.rig.namespace("bridge")
         rig.run("ip", "link", "add", "name", "bridge0", "mtu", "9000", "type", "bridge", ns=bridge)
         rig.run("ip", "link", "set", "bridge0", "up", ns=bridge)
+        # Where br_netfilter is loaded, every packet would pass the tables of a firewall.
+        rig.run("sysctl", "-qew", "net.bridge.bridge-nf-call-iptables=0", ns=bridge)
         for number in range(self.count + 1):
             host = self.rig.namespace(f"h{number}")
             self.hosts.append(host)
@@ -119,43 +129,24 @@ class Swarm:
         source = link * self.source / self.mbit
         return max(size / source, size / link, self.count * size / (source + self.count * link))
 
-    def pull_everywhere(self, work, stagger=0.0, watch=None):
-        """What host `number` is to fetch is `work[number - 1]`, a list of Blob: one curl a host, all at once or one every
-        `stagger` seconds. Each host's (begin, end) in seconds since the first began, None for one that `watch` gave up,
-        and the share of the processors in use. Every byte is hashed afterwards. `watch(curls)` runs meanwhile and says
-        which hosts are lost."""
-        begins, curls, ends = [], [], [None] * len(work)
+    def pull_everywhere(self, work, stagger=0.0, fault=None):
+        """What host `number` is to fetch is `work[number - 1]`, a list of Blob: all at once, or one host every `stagger`
+        seconds. Each host's (begin, end) in seconds since the first began, None for one that `fault` (faults.py) has
+        lost, and the share of the processors in use. Every byte is compared."""
+        if fault:
+            fault.prepare(work)
+        rig.recycle_pages(self.rig.fast, sum(blob.size for blobs in work for blob in blobs))
+        clients = [readers.Reader(self.hosts[i + 1], blobs, i * stagger) for i, blobs in enumerate(work)]
         busy = processors()
-        for number, blobs in enumerate(work, 1):
-            time.sleep(stagger if number > 1 else 0)
-            words = [word for i, blob in enumerate(blobs) for word in ("-o", self.body(number, i), blob.url)]
-            with rig.inside(self.hosts[number]):
-                begins.append(time.monotonic())
-                curls.append(subprocess.Popen(["curl", "-sS", "-f", "-Z", "--parallel-max", "50", *words],
-                                              stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
-                                              stderr=subprocess.PIPE, text=True))
-
-        def wait(i):
-            curls[i].wait()
-            ends[i] = time.monotonic()
-        waits = [threading.Thread(target=wait, args=(i,), daemon=True) for i in range(len(curls))]
-        for thread in waits:
-            thread.start()
-        lost = watch(curls) if watch else ()
-        for number, thread in enumerate(waits, 1):
-            if number in lost:
-                curls[number - 1].kill()
-            thread.join(900)
+        reading = in_background(lambda: readers.read_all(clients))
+        for number in fault.watch(clients) if fault else ():
+            clients[number - 1].given_up = True
+        reading.join()
         busy = processors(busy)
-        for number, blobs in enumerate(work, 1):
-            for i, blob in enumerate(blobs):
-                path = self.body(number, i)
-                if number not in lost and (curls[number - 1].returncode != 0 or rig.digest_of_file(path) != blob.digest):
-                    raise RuntimeError(f"host {number}: {curls[number - 1].stderr.read()[-300:] or 'wrong bytes'}")
-                if os.path.exists(path):
-                    os.unlink(path)
-        return [None if number in lost else (begins[number - 1] - begins[0], ends[number - 1] - begins[0])
-                for number in range(1, len(work) + 1)], busy
+        for number, client in enumerate(clients, 1):
+            if client.error and not client.given_up:
+                raise RuntimeError(f"host {number}: {client.error}")
+        return [None if client.given_up else (client.begin, client.end) for client in clients], busy
 
     def body(self, number, i):
         return os.path.join(self.rig.fast, f"body{number}-{i}")
@@ -177,10 +168,10 @@ class Swarm:
         return [self._pushed(url, entry.path, "sha256:" + entry.name) for entry in list(os.scandir(f"{folder}/blobs/sha256"))]
 
     def _pushed(self, url, path, digest):
-        size = os.path.getsize(path)
+        blob = Blob.of_file(url, "bench/fanout", path, digest)
         rig.push(url, "bench/fanout", path, digest, self.hosts[0])
         os.unlink(path)
-        return Blob(f"{url}/v2/bench/fanout/blobs/{digest}", digest, size)
+        return blob
 
     def many_blobs(self, url, count, size=4096):
         """Where `count` new small blobs are, pushed to the source."""
@@ -239,14 +230,18 @@ class Swarm:
 
 def simulated(nodes, size, speed, seed, condition=""):
     """What bench/spread.cc says of so many nodes with links of `speed` bytes a second."""
-    done = subprocess.run([rig.program("spread"), *map(str, (nodes, size, int(speed), 500, seed)), condition],
-                          stdout=subprocess.PIPE, text=True, check=True)
-    return json.loads(done.stdout)
+    return rig.simulate("spread", nodes, size, int(speed), 500, seed, condition)
 
 
 def wanted_by_all(nodes, blobs):
     """For pull_everywhere(): each of these nodes is asked for all of them."""
     return [[blob._replace(url=f"{node.url}/v2/bench/fanout/blobs/{blob.digest}") for blob in blobs] for node in nodes]
+
+
+def note_if_void(report, kind):
+    """Of the runs whose share of the processors was added as "KIND: processors in use"."""
+    if report.median(f"{kind}: processors in use") > BUSY:
+        report.note(f"{kind}: void, the processors were busy for more than {BUSY:.0%} of the time")
 
 
 def in_background(job):

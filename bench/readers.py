@@ -1,0 +1,88 @@
+"""The clients of a fan-out: all of them in one thread, which compares each byte as it comes and keeps none.
+
+A curl for each host took an eighth of this machine's processors to write the bodies down, and began 10 ms after the one
+before.
+"""
+import contextlib
+import re
+import selectors
+import socket
+import time
+import urllib.parse
+
+import rig
+
+
+class Get:
+    """One blob on one connection."""
+
+    def __init__(self, ns, blob):
+        self.url, self.data = urllib.parse.urlsplit(blob.url), blob.data
+        self.head, self.got = b"", None  # bytes of the body, once the head is over
+        with rig.inside(ns):
+            self.socket = socket.create_connection((self.url.hostname, self.url.port), 10)
+
+    def ask(self):
+        self.socket.sendall(f"GET {self.url.path} HTTP/1.1\r\nHost: {self.url.netloc}\r\n\r\n".encode())
+
+    def read(self, room):
+        """True after the last byte. Raises OSError for all that is not the blob."""
+        piece = room[:self.socket.recv_into(room)]
+        if not piece:
+            raise OSError(f"the connection ended after {self.got or 0} bytes")
+        if self.got is None:
+            head, end, piece = (self.head + piece).partition(b"\r\n\r\n")
+            self.head = head
+            if not end:
+                return False
+            if not re.match(rb"HTTP/1.1 200 .*\ncontent-length: %d(\r|$)" % len(self.data), head, re.I | re.S):
+                raise OSError(f"it was answered {head[:200]} {piece[:300]}")
+            self.got = 0
+        if not self.data.startswith(piece, self.got):
+            raise OSError(f"wrong bytes behind byte {self.got}")
+        self.got += len(piece)
+        return self.got == len(self.data)
+
+
+class Reader:
+    """The client of one host, which asks for all its blobs `after` seconds from the start."""
+
+    def __init__(self, ns, blobs, after):
+        self.gets = {Get(ns, blob) for blob in blobs}
+        self.after = after
+        self.begin = self.end = self.error = None  # seconds from the start; why it did not get all
+        self.given_up = False
+
+    @property
+    def over(self):
+        return self.end is not None or self.error is not None or self.given_up
+
+
+def read_all(readers, patience=900):
+    """Until all are over."""
+    room, start = memoryview(bytearray(rig.MIB)), time.monotonic()
+    with selectors.DefaultSelector() as selector:
+        while not all(reader.over for reader in readers) and time.monotonic() < start + patience:
+            for reader in readers:
+                if reader.begin is None and time.monotonic() >= start + reader.after:
+                    reader.begin = time.monotonic() - start
+                    for get in reader.gets:
+                        selector.register(get.socket, selectors.EVENT_READ, (reader, get))
+                        with contextlib.suppress(OSError):  # read() meets it, too
+                            get.ask()
+            for key, _ in selector.select(0.005):
+                reader, get = key.data
+                try:
+                    if not get.read(room):
+                        continue
+                except OSError as error:
+                    reader.error = str(error)
+                selector.unregister(get.socket)
+                get.socket.close()
+                reader.gets.remove(get)
+                if not reader.gets:
+                    reader.end = time.monotonic() - start
+    for reader in readers:
+        for get in reader.gets:
+            get.socket.close()
+            reader.error = reader.error or f"no end after {patience} s"
