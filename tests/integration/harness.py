@@ -339,6 +339,7 @@ def rotten_home(mesh, repo):
     until(lambda: sum(os.path.exists(file_of(node, digest)) for node in mesh.nodes) == 2, "two homes")
     puller = next(node for node in mesh.nodes if not os.path.exists(file_of(node, digest)))
     rotten, = [node for node in mesh.nodes if node not in (mesh[1], puller)]
+    until(lambda: len(puller.json("blob", digest)["holders"]) == 2, "the directory names both")
     for at in range(1000, len(layer), 128 << 10):
         flip(file_of(rotten, digest), at)
     return layer, digest, puller, rotten

@@ -100,7 +100,7 @@ struct SilentNet : Net {
         sent.emplace_back(to, std::move(frame));
     }
     void keep_links(std::vector<NodeId>) override {}
-    void send_data(NodeId, const Endpoint&, wire::TransferMessage) override {}
+    void send_data(NodeId to, const Endpoint&, wire::TransferMessage) override { data_to.push_back(to); }
     void fetch(Fetch) override {}
     void cancel_fetch(NodeId, RequestId) override {}
     void serve(Serve) override {}
@@ -112,6 +112,7 @@ struct SilentNet : Net {
     Instant deadline = Instant::never();
     std::vector<Digest> forgotten;
     std::vector<Endpoint> sent_to;
+    std::vector<NodeId> data_to;
     std::vector<std::pair<NodeId, wire::Frame>> sent;
 };
 

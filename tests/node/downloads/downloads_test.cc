@@ -269,11 +269,8 @@ TEST_CASE("the directory is told of a holder that it named and that has not the 
     const Digest digest = in_shard_of_others(lone.core, digest_of(HashAlg::sha256, as_bytes("a layer")));
     lone.core.downloads().acquire(digest, 7, false, std::nullopt, [](const Status&) {});
     const auto owners_told_that_it_has_not = [&] {
+        REQUIRE(std::ranges::count(lone.net.data_to, peer(2)) > 0);  // so it was asked
         lone.core.on_transfer(peer(2), wire::NotHere{0, digest, true});
-        const auto view = lone.core.transfer().explain(lone.core.now(), digest);
-        REQUIRE(view);
-        const auto heard = std::ranges::count(view->peers, transfer::Said::not_here, &transfer::PeerView::said);
-        REQUIRE(heard == 1);  // so it was asked
         return std::ranges::count_if(lone.net.sent, [](const auto& sent) {
             const auto message = wire::decode_directory(sent.second);
             return message && std::holds_alternative<wire::WrongHint>(*message);
