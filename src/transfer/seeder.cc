@@ -111,7 +111,7 @@ void Seeder::on_interest(Instant now, const NodeId& from, const wire::Interest& 
         }
         seed.leeches[from].has = ChunkMap(seed.grid.count());
     }
-    seed.leeches[from].seen = now;
+    seed.leeches[from].hear(now);
     if (const std::uint32_t seeds = std::min(message.seeds, kSharesMax); seeds >= seed.seeds) {
         seed.seeds = seeds;
         seed.place = message.place % seeds;
@@ -164,7 +164,7 @@ void Seeder::on_map(Instant now, const NodeId& from, const wire::Map& message, O
     if (message.complete) {
         leave(seed, from, true);
     } else if (message.chunks.count() == seed.grid.count()) {
-        leech->second.seen = now;
+        leech->second.hear(now);
         for (ChunkIndex i = 0; i < message.chunks.count(); ++i) {
             message.chunks.has(i) ? note_copy(seed, leech->second, i) : forget_copy(seed, leech->second, i);
         }
@@ -178,7 +178,7 @@ void Seeder::on_have(Instant now, const NodeId& from, const wire::Have& message,
     Seed& seed = it->second;
     const auto leech = seed.leeches.find(from);
     if (leech == seed.leeches.end()) return;
-    leech->second.seen = now;
+    leech->second.hear(now);
     for (const ChunkIndex chunk : message.chunks) {
         note_copy(seed, leech->second, chunk);
         if (seed.offering) on_arrived(now, seed, from, chunk);

@@ -63,6 +63,12 @@ class Seeder {
         Instant seen;
         bool declined = false;  // it keeps nothing, and takes no offers
         int kept = 0;           // chunks that it had first and nobody got from it, less those that somebody did
+        bool mute = false;      // it has said nothing since an offer that lapsed
+
+        void hear(Instant now) {
+            seen = now;
+            mute = false;
+        }
     };
     struct OpenOffer {
         NodeId to;

@@ -98,9 +98,14 @@ std::map<NodeId, Seeder::Leech>::iterator Seeder::next_leech(Instant now, Seed& 
     const std::size_t each = std::max<std::size_t>(1, offers_that_wait(seed) / seed.leeches.size());
     auto it = seed.leeches.upper_bound(seed.last_offered);
     auto slow = seed.leeches.end();  // better than nobody
+    // Each offer to one that has stopped holds a place until it lapses. A dozen such would hold all places, and the
+    // longer, the more slowly chunks leave.
+    const bool any_speaks = std::ranges::any_of(
+        seed.leeches, [](const auto& entry) { return !entry.second.declined && !entry.second.mute; });
     for (std::size_t n = 0; n < seed.leeches.size(); ++n, ++it) {
         if (it == seed.leeches.end()) it = seed.leeches.begin();
         if (it->second.declined || it->second.open >= each || now < it->second.offer_from) continue;
+        if (it->second.mute && any_speaks) continue;
         if (it->second.kept < kKeeper) return it;
         if (slow == seed.leeches.end()) slow = it;
     }
@@ -180,6 +185,7 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const Digest& di
     if (it == seeds_.end()) return Asked::freely;
     Seed& seed = it->second;
     const auto leech = seed.leeches.find(from);
+    if (leech != seed.leeches.end()) leech->second.hear(now);
     // Without an open offer it waits for the registry, and what it was told of copies may be a lie.
     if (!seed.offering || seed.open.empty() || leech == seed.leeches.end() || leech->second.declined) {
         return Asked::freely;
@@ -268,7 +274,9 @@ void Seeder::on_deadline(Instant now, Outbox& out) {
             close_offers(seed, offer.to, offer.chunk, offer.asked);
             if (offer.asked) seed.watched.push_back({offer.chunk, offer.to, now});
             const auto leech = seed.leeches.find(offer.to);
-            if (leech != seed.leeches.end()) leech->second.offer_from = now + 1s;
+            if (leech == seed.leeches.end()) continue;
+            leech->second.offer_from = now + 1s;
+            leech->second.mute = leech->second.seen <= offer.since;
         }
         pump(now, digest, seed, out);
     }

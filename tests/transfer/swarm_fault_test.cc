@@ -149,6 +149,16 @@ TEST_CASE("a quarter stops, one withholds the last chunk, a disk fills up: nobod
     }
 }
 
+TEST_CASE("a dozen of the source's neighbours stop at once: the others are not kept waiting by offers to them") {
+    // Those held all its places, each for 16 of the times between two chunks, which grew with it: nobody finished.
+    SwarmSim sim(small(48, 256));
+    for (std::size_t n = 4; n <= 48; n += 4) sim.fault(n).stops = sim.now() + sim.bound() / 10;
+    sim.run(60s);
+    const auto r = report(sim, "12 of 48 stop");
+    CHECK(r.unfinished == 0);
+    CHECK(r.max <= 1.6);
+}
+
 TEST_CASE("the node that fetches from the registry dies: the next one goes on, and all finish") {
     SimOptions options = small(16, 256);
     options.registry = 1;
