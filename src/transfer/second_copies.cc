@@ -21,8 +21,8 @@ bool stuck(const Situation& at, ChunkIndex chunk) {
     });
 }
 
-/// The first one always is.
-bool within_share(const Situation& at, ChunkIndex chunk, double share, std::uint64_t spent) {
+/// It is asked for once so far, and `share` of the blob has room for it; for the first duplicate it always has.
+bool may_duplicate(const Situation& at, ChunkIndex chunk, double share, std::uint64_t spent) {
     if (at.requests.copies(chunk) >= 2) return false;
     const std::uint64_t after = spent + at.grid.size_of(chunk);
     return spent == 0 || static_cast<double>(after) <= share * static_cast<double>(at.grid.blob_size());
@@ -35,7 +35,7 @@ std::vector<ChunkIndex> SecondCopies::for_endgame(const Situation& at, ChunkInde
     std::vector<std::pair<Instant, ChunkIndex>> old;
     for (const Request& request : at.requests.all()) {
         if (!request.at_peer || at.now < request.sent + at.tau * kEndgameAfter) continue;
-        const bool within = near_end && within_share(at, request.chunk, at.options.endgame_share, endgame_bytes_);
+        const bool within = near_end && may_duplicate(at, request.chunk, at.options.endgame_share, endgame_bytes_);
         if (within || stuck(at, request.chunk)) old.emplace_back(request.sent, request.chunk);
     }
     std::ranges::sort(old);
@@ -46,7 +46,7 @@ std::vector<ChunkIndex> SecondCopies::for_endgame(const Situation& at, ChunkInde
 
 bool SecondCopies::for_hedge(const Situation& at, const Request& request, Duration p90) const {
     if (!request.at_peer || at.now < request.sent + hedge_after(at.tau, p90, at.options)) return false;
-    return within_share(at, request.chunk, at.options.hedge_share, hedge_bytes_) || stuck(at, request.chunk);
+    return may_duplicate(at, request.chunk, at.options.hedge_share, hedge_bytes_) || stuck(at, request.chunk);
 }
 
 Duration SecondCopies::hedge_after(Duration tau, Duration p90, const Options& options) {

@@ -396,65 +396,70 @@ TEST_CASE("thousands of rows are copied page by page") {
     CHECK(done.rows->size() == 200);
 }
 
-TEST_CASE("a node that has met less than half of its mesh does not speak for it") {
-    // A newcomer that knows of nobody else would take its empty word for that of the owners, and say that a
-    // tag which was acknowledged is not there.
-    Repo core(node_id(0), 2, {}, Rng(1));
-    const std::uint64_t wall = 1'700'000'000'000;
-    const Instant now{1'000'000'000};
-    Outbox out;
-    core.load(wall, {});
-    const auto tell = [&](std::uint64_t n, MemberState state) {
+namespace {
+
+/// Node 0 with an empty disk, whose members and messages are played by hand.
+struct ByHand {
+    explicit ByHand(BootEpoch epoch) : core(node_id(0), epoch, {}, Rng(1)) { core.load(wall, {}); }
+
+    void tell(std::uint64_t n, MemberState state = MemberState::alive) {
         Member member;
         member.id = node_id(n);
         member.boot_epoch = 1;
         member.state = state;
         core.on_member(now, member, out);
-    };
+    }
+    void hear(std::uint64_t n, const wire::RepoMessage& message) {
+        core.on_message(now, wall, node_id(n), message, out);
+    }
+
+    const std::uint64_t wall = 1'700'000'000'000;
+    const Instant now{1'000'000'000};
+    Repo core;
+    Outbox out;
+};
+
+}  // namespace
+
+TEST_CASE("a node that has met less than half of its mesh does not speak for it") {
+    // A newcomer that knows of nobody else would take its empty word for that of the owners, and say that a
+    // tag which was acknowledged is not there.
+    ByHand node(2);
     const auto answers_newcomer = [&] {
-        out.clear();
+        node.out.clear();
         wire::RepoSummary question;
         question.request = 1;
         question.items.push_back({5, 0, 0});
-        core.on_message(now, wall, node_id(4), question, out);
-        return std::ranges::any_of(out, [](const Action& action) {
+        node.hear(4, question);
+        return std::ranges::any_of(node.out, [](const Action& action) {
             const auto* send = std::get_if<Send>(&action);
             const auto* summary = send != nullptr ? std::get_if<wire::RepoSummary>(&send->message) : nullptr;
             return summary != nullptr && send->to == node_id(4);  // an answer, or a question that says as much
         });
     };
-    tell(0, MemberState::alive);
-    for (const std::uint64_t n : {1, 2, 3}) tell(n, MemberState::dead);
-    tell(4, MemberState::alive);
+    node.tell(0, MemberState::alive);
+    for (const std::uint64_t n : {1, 2, 3}) node.tell(n, MemberState::dead);
+    node.tell(4, MemberState::alive);
     CHECK_FALSE(answers_newcomer());
-    tell(1, MemberState::alive);
+    node.tell(1, MemberState::alive);
     CHECK(answers_newcomer());
 }
 
 TEST_CASE("a new node that was given a row before it knew of anybody does not answer as a mesh of its own") {
     // Seed 94579: it then heard of one member that did not answer, and said that an acknowledged tag was not there.
-    Repo core(node_id(0), 1, {}, Rng(1));
-    const std::uint64_t wall = 1'700'000'000'000;
-    const Instant now{1'000'000'000};
-    Outbox out;
-    core.load(wall, {});
-    const auto tell = [&](std::uint64_t n) {
-        Member member;
-        member.id = node_id(n);
-        member.boot_epoch = 1;
-        core.on_member(now, member, out);
-    };
-    tell(0);
+    ByHand node(1);
+    node.tell(0);
     wire::RepoPut put;
-    put.rows.push_back({"app", "t/v1", {}, wall << 16U, node_id(4), false});
-    core.on_message(now, wall, node_id(4), put, out);
-    for (const Action& action : std::exchange(out, {})) {
-        if (const auto* persist = std::get_if<Persist>(&action)) core.on_persisted(now, persist->token, {}, out);
+    put.rows.push_back({"app", "t/v1", {}, node.wall << 16U, node_id(4), false});
+    node.hear(4, put);
+    for (const Action& action : std::exchange(node.out, {})) {
+        const auto* persist = std::get_if<Persist>(&action);
+        if (persist != nullptr) node.core.on_persisted(node.now, persist->token, {}, node.out);
     }
-    REQUIRE(core.stats().rows == 1);
-    tell(1);
-    core.on_unreachable(now, node_id(1), out);
-    CHECK(core.stats().shards_copying == core.stats().shards_owned);
+    REQUIRE(node.core.stats().rows == 1);
+    node.tell(1);
+    node.core.on_unreachable(node.now, node_id(1), node.out);
+    CHECK(node.core.stats().shards_copying == node.core.stats().shards_owned);
 }
 
 TEST_CASE("a peer that answers nonsense is not believed and does not stop a read") {
