@@ -39,12 +39,20 @@ class Fault:
         """False for a run that would show nothing."""
         return True
 
+    def living(self):
+        return [node for number, node in self.nodes.items() if number not in self.lost]
+
+    def blamed(self, node):
+        """In the log of one that lives."""
+        words = f"peer.blamed peer={node.status()['node_id'][:8]}"
+        return any(words in pathlib.Path(f"{other.dir}.log").read_text() for other in self.living())
+
     def named(self, number):
         """Another node says so in `fastreg peers` and in its metrics; or has logged it, if its quarantine may be over."""
         liar = self.nodes[number].status()["node_id"]
-        others = [node for other, node in self.nodes.items() if other not in self.lost]
+        others = self.living()
         if time.monotonic() > self.began + QUARANTINE:
-            return any(f"peer.blamed peer={liar[:8]}" in pathlib.Path(f"{node.dir}.log").read_text() for node in others)
+            return self.blamed(self.nodes[number])
         return any(node.metric("fastreg_peer_quarantined_id") == int(liar[:8], 16) and
                    any(peer["node_id"] == liar and peer["quarantined"] for peer in node.peers()) for node in others)
 
@@ -53,6 +61,9 @@ class Fault:
         node was fetching it goes on to fetch without its client."""
         if not self.happened():
             raise RuntimeError(f"the fault {type(self).__name__.lower()} had no effect that the nodes tell of")
+        # A forged chain is the one way to blame an honest node: its true chunks fail. No message names a third one.
+        if honest := [node.label for node in self.living() if self.blamed(node)]:
+            raise RuntimeError(f"honest nodes were named: {', '.join(honest)}")
         self.undo()
         for node in self.nodes.values():
             node.sees(len(self.nodes))

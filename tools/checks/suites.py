@@ -239,7 +239,7 @@ SUITES = [
 ]
 
 # The lists of tools/packages that a suite needs besides those of a build, and what is built for it while others run.
-PACKAGES = {"integration": ["demo", "mirror"], "rdma": ["containers"], "clients": ["clients", "mirror"],
+PACKAGES = {"integration": ["demo", "mirror", "bench"], "rdma": ["containers"], "clients": ["clients", "mirror"],
             "containers": ["containers"], "fuzz": ["fuzz"]}
 KINDS = {"integration": "release", "clients": "release", "containers": "release", "fuzz": "fuzz", "asan": "asan",
          "tsan": "tsan"}

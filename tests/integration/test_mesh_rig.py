@@ -1,0 +1,79 @@
+"""tools/mesh-rig, on which the figures of a fan-out are measured: it runs every system, and leaves nothing behind."""
+import glob
+import os
+import re
+import signal
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+from harness import PATIENCE, check, equal, run_cases, until  # noqa: E402
+
+RIG = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../tools/mesh-rig")
+NODES = 3
+
+
+def start(*words):
+    return subprocess.Popen([RIG, "--nodes", str(NODES), *words], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                            stderr=subprocess.STDOUT, text=True, start_new_session=True,
+                            preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL))
+
+
+def namespaces(rig):
+    return glob.glob(f"/run/netns/frb-{rig.pid}-*")
+
+
+def folders(rig):
+    return glob.glob(f"/dev/shm/fastreg-bench-{rig.pid}-*")
+
+
+def processes(rig):
+    return subprocess.run(["pgrep", "-a", "-s", str(rig.pid), "-r", "D,R,S,T"], capture_output=True, text=True,
+                          check=False).stdout.splitlines()
+
+
+def in_the_middle_of_a_fan_out():
+    rig = start("--rate", "10", "--size", "16")
+    until(lambda: sum(bool(glob.glob(f"{folder}/n{number}/partial/sha256-*")) for folder in folders(rig)
+                      for number in range(1, NODES + 1)) == NODES, "all nodes fetch", 60)
+    equal(len(namespaces(rig)), NODES + 2, "namespaces: one for each node, the source and the bridge")
+    check(len(processes(rig)) >= NODES + 2, f"the rig, the source and the nodes run: {processes(rig)}")
+    return rig
+
+
+def test_every_system_brings_the_blob_over_the_same_links():
+    rig = start("--rate", "40", "--size", "4", "--systems", "all")
+    said = rig.communicate(timeout=120 * PATIENCE)[0]
+    equal(rig.returncode, 0, said)
+    sent = dict(re.findall(r"^([a-z -]*[a-z])(?: +[\d.]+){3} +([\d.]+) +\d+%", said, re.M))  # by the source, in blobs
+    equal(set(sent), {"fastreg", "libtorrent", "whole blobs", "docker-registry", "pull-through"}, said)
+    # Without sharing the source sends the blob to each.
+    for name in ("docker-registry", "pull-through"):
+        check(float(sent[name]) >= NODES, f"{name}: {said}")
+    check(1 <= float(sent["fastreg"]) < NODES, said)
+    equal(namespaces(rig) + folders(rig) + processes(rig), [], "left behind")
+
+
+def test_an_interrupted_run_leaves_nothing():
+    for number in (signal.SIGINT, signal.SIGTERM):
+        rig = in_the_middle_of_a_fan_out()
+        rig.send_signal(number)
+        said = rig.communicate(timeout=30 * PATIENCE)[0]
+        equal(rig.returncode, 128 + number, said)
+        equal(namespaces(rig) + folders(rig) + processes(rig), [], f"left behind after {number.name}")
+
+
+def test_what_a_killed_run_left_goes_with_the_next_one():
+    killed = in_the_middle_of_a_fan_out()
+    killed.kill()
+    killed.communicate()
+    until(lambda: not processes(killed), "its nodes end with it", 30)
+    check(namespaces(killed), "it had no time to remove its namespaces")
+    rig = start("--rate", "100", "--size", "1")
+    said = rig.communicate(timeout=60 * PATIENCE)[0]
+    equal(rig.returncode, 0, said)
+    equal(namespaces(killed) + folders(killed), [], "left behind")
+
+
+if __name__ == "__main__":
+    run_cases(sys.modules[__name__])
