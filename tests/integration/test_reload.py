@@ -206,6 +206,22 @@ def test_seeds_are_joined_and_forgotten():
         until(lambda: lone.status()["members"]["alive"] == 2, "joined")
 
 
+def test_a_seed_that_was_joined_by_hand_stays():
+    """It is in no file, so no file takes it away. Its node leaves, for a dead member would be dialled as such."""
+    with Mesh(1) as mesh:
+        lone = mesh.make()
+        lone.start("--cluster-key-file", mesh.key_file())
+        address = mesh[1].ready["gossip"]
+        lone.cli("join", address)
+        check("config.reloaded" in hangup(lone), "reloaded")
+        mesh[1].cli("leave")
+        mesh[1].process.wait(20)
+        until(lambda: lone.status()["members"]["left"] == 1, "seen as left")
+        time.sleep(3)  # what was under way
+        with socket.create_server(("127.0.0.1", int(address.split(":")[1]))) as there:
+            check(select.select([there], [], [], 60)[0], "the seed is dialled")
+
+
 def test_no_stream_is_dropped():
     """SIGHUP after SIGHUP while a blob streams to a slow client and another one is pushed."""
     with Mesh(2) as mesh:

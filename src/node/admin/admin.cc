@@ -146,6 +146,7 @@ void Admin::join(const std::string& body, OnAdminAnswer answer) {
             return;
         }
         if (met) {
+            core_.keep_seed(address);
             answer(json_answer({{"address", address.str()}, {"members", core_.gossip().counts().alive + 1}}));
         } else {
             core_.withdraw(address);

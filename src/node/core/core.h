@@ -39,9 +39,11 @@ class Core final : private transfer::LocalBlobs {
     /// The addresses others reach this node at are known: joins the mesh.
     void start(const std::vector<Endpoint>& seeds);
     void join(const Endpoint& seed);
-    /// Replaces the seeds that are dialled again and again.
+    /// Replaces the seeds of the configuration, which are dialled again and again.
     void set_seeds(const std::vector<Endpoint>& seeds);
-    /// A join by hand failed: `seed` is dialled no more, unless the configuration names it.
+    /// A join by hand succeeded: `seed` stays one while this process runs, whatever the configuration says.
+    void keep_seed(const Endpoint& seed);
+    /// A join by hand failed: `seed` is dialled no more, unless it was a seed before.
     void withdraw(const Endpoint& seed);
     /// Before leave(): hands off what this node keeps for the mesh. See Handoff.
     [[nodiscard]] Status hand_off(std::function<bool()> busy = {});
@@ -214,6 +216,7 @@ class Core final : private transfer::LocalBlobs {
     Instant unmet_from_;         // without another member by then the seeds are looked at
     Instant judge_seeds_until_;  // a seed that refuses this node until then holds it back
     std::set<Endpoint> seeds_;   // of the configuration
+    std::vector<Endpoint> joined_by_hand_;  // the latest last
     std::map<Endpoint, std::string> foreign_seeds_;  // those that refuse this node, and why
     bool relink_due_ = false;
     Recent<Digest, Instant> relinked_in_vain_{4096};

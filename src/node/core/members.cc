@@ -15,6 +15,7 @@ constexpr Duration kSavePeersEvery = 60s;
 constexpr Duration kSavePeersSoon = 1s;  // after a change
 /// A new node that was given seeds and has met none of them may be the first of its mesh.
 constexpr Duration kAloneAfter = 30s;
+constexpr std::size_t kJoinedByHandMax = 16;
 constexpr std::size_t kPeersSaved = 64;
 constexpr std::size_t kOwnersSaved = 256;  // with whom this node owns rows, beside them
 /// Who is away since before the start is given up by then, and the shards copied. A member that hangs must not keep
@@ -122,13 +123,22 @@ void Core::join(const Endpoint& seed) {
     drain();
 }
 
+void Core::keep_seed(const Endpoint& seed) {
+    std::erase(joined_by_hand_, seed);
+    if (joined_by_hand_.size() == kJoinedByHandMax) joined_by_hand_.erase(joined_by_hand_.begin());
+    joined_by_hand_.push_back(seed);
+}
+
 void Core::withdraw(const Endpoint& seed) {
-    if (!seeds_.contains(seed)) parts_.gossip.remove_seed(seed);
+    if (!seeds_.contains(seed) && std::ranges::count(joined_by_hand_, seed) == 0) parts_.gossip.remove_seed(seed);
 }
 
 void Core::set_seeds(const std::vector<Endpoint>& seeds) {
-    parts_.gossip.set_seeds(seeds);
     seeds_ = {seeds.begin(), seeds.end()};
+    std::vector<Endpoint> all = seeds;
+    std::ranges::copy_if(joined_by_hand_, std::back_inserter(all),
+                         [this](const Endpoint& seed) { return !seeds_.contains(seed); });
+    parts_.gossip.set_seeds(all);
     const bool refused = !foreign_seeds_.empty();
     std::erase_if(foreign_seeds_, [this](const auto& entry) { return !seeds_.contains(entry.first); });
     if (refused && foreign_seeds_.empty()) held_back_ = false;  // the operator took them away
