@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <functional>
 
+#include "node/service/link_release.h"
 #include "tests/sim/service_client.h"
 #include "tests/sim/small_mesh.h"
 
@@ -287,55 +288,102 @@ TEST_CASE("an image keeps a layer that the other part of a split mesh has releas
     CHECK(layer_at(story.bystander) == 404);
 }
 
-TEST_CASE("a link that is written anew while its manifest is deleted is taken back") {
-    // The delete sees no link to release, and nobody looks at that one again: the layer would stay for ever.
-    Garbage story(1);
-    auto& mesh = story.mesh;
-    REQUIRE(story.begun);
-    REQUIRE(story.upload(story.pusher));
-    REQUIRE(story.put_manifest(story.pusher));
-    auto& core = mesh.nodes[story.pusher]->core();
-    const std::string key = repo::blob_key(story.digest);
-    const auto link_row = [&] {
+namespace {
+
+/// An image whose layer has lost its link, as a delete in the other part of a split mesh leaves it. The owners are about
+/// to find that the manifest is there, and to write the link anew.
+struct SeveredLink : Garbage {
+    SeveredLink() : Garbage(1) {
+        REQUIRE(begun);
+        REQUIRE(upload(pusher));
+        REQUIRE(put_manifest(pusher));
+        mesh.world.run_for(1s);
+        const HlcTime linked = link_row().hlc;
+        mesh.nodes[pusher]->core().write_rows(kStoryRepo, {{key, std::nullopt, linked}}, [](const Status&) {});
+        mesh.world.run_for(200ms);
+        released = link_row();
+        REQUIRE(released.tombstone);
+    }
+    repo::Row link_row() {
         repo::Row found;
-        core.read_rows(kStoryRepo, repo::Query::one_even_deleted(key),
-                       [&](const Result<std::vector<repo::Row>>& rows, bool) {
-                           if (rows && !rows->empty()) found = rows->front();
-                       });
+        mesh.nodes[pusher]->core().read_rows(kStoryRepo, repo::Query::one_even_deleted(key),
+                                             [&](const Result<std::vector<repo::Row>>& rows, bool) {
+                                                 if (rows && !rows->empty()) found = rows->front();
+                                             });
         mesh.world.run_for(500ms);
         REQUIRE(found.key == key);
         return found;
-    };
-    // What a delete in the other part of a split mesh leaves of the link.
-    mesh.world.run_for(1s);
-    const HlcTime linked = link_row().hlc;
-    core.write_rows(kStoryRepo, {{key, std::nullopt, linked}}, [](const Status&) {});
-    mesh.world.run_for(200ms);
-    const repo::Row released = link_row();
-    REQUIRE(released.tombstone);
-
-    // The owners find that the manifest is there. What they write then arrives when it is sent again, after the delete.
-    bool relinks = false;
-    mesh.network.watch.hears = [&](std::size_t, const wire::Frame& frame, const std::function<void()>& hear) {
+    }
+    static bool puts(const wire::Frame& frame, const std::string& row_key, bool tombstone) {
         const auto message = wire::decode_repo(frame);
         const auto* put = message ? std::get_if<wire::RepoPut>(&*message) : nullptr;
-        const auto is_link = [&](const repo::Row& row) { return row.key == key && !row.tombstone; };
-        if (put == nullptr || std::ranges::none_of(put->rows, is_link)) return hear();
-        relinks = true;
+        return put != nullptr && std::ranges::any_of(put->rows, [&](const repo::Row& row) {
+                   return row.key == row_key && row.tombstone == tombstone;
+               });
+    }
+    /// Until the link is on its way; it arrives when it is sent again and nobody watches any more.
+    void hold_back_relink() {
+        mesh.network.watch.hears = [this](std::size_t, const wire::Frame& frame, const std::function<void()>& hear) {
+            if (!puts(frame, key, false)) return hear();
+            relinked_at = mesh.world.now();
+        };
+        for (int step = 0; step < 1'000 && relinked_at == Instant::never(); ++step) mesh.world.run_for(10ms);
+        REQUIRE(relinked_at != Instant::never());
+    }
+    void delete_manifest() {
+        registry::DeleteManifest gone;
+        gone.name.repository = kStoryRepo;
+        gone.reference = manifest;
+        REQUIRE(ask(pusher, gone) == 202);
+    }
+    void check_collected_after(Duration span) {
+        mesh.network.watch.hears = nullptr;
+        mesh.world.run_for(span + 3 * kGrace);
+        const repo::Row at_last = link_row();
+        CHECK(at_last.hlc > released.hlc);  // the link did arrive
+        CHECK(at_last.tombstone);
+        CHECK_FALSE(on_some_disk(mesh.nodes, digest, layer.size()));
+        CHECK_FALSE(mesh.world.failure());
+    }
+
+    const std::string key = repo::blob_key(digest);
+    repo::Row released;
+    Instant relinked_at = Instant::never();
+};
+
+}  // namespace
+
+TEST_CASE("a link that is written anew while its manifest is deleted is taken back") {
+    // The delete sees no link to release: the layer would stay for ever.
+    SeveredLink story;
+    story.hold_back_relink();
+    story.delete_manifest();
+    story.check_collected_after(0s);
+}
+
+TEST_CASE("a link that is written anew while its manifest is deleted is taken back, though owners do not answer") {
+    SeveredLink story;
+    story.hold_back_relink();
+    story.delete_manifest();
+    story.mesh.network.watch.hears = [](std::size_t, const wire::Frame& frame, const std::function<void()>& hear) {
+        const auto message = wire::decode_repo(frame);
+        if (!message || !std::holds_alternative<wire::RepoGet>(*message)) hear();
     };
-    for (int step = 0; step < 1'000 && !relinks; ++step) mesh.world.run_for(10ms);
-    REQUIRE(relinks);
-    registry::DeleteManifest gone;
-    gone.name.repository = kStoryRepo;
-    gone.reference = story.manifest;
-    REQUIRE(story.ask(story.pusher, gone) == 202);
-    mesh.network.watch.hears = nullptr;
-    mesh.world.run_for(3 * kGrace);
-    const repo::Row at_last = link_row();
-    CHECK(at_last.hlc > released.hlc);  // it did arrive
-    CHECK(at_last.tombstone);
-    CHECK_FALSE(on_some_disk(mesh.nodes, story.digest, story.layer.size()));
-    CHECK_FALSE(mesh.world.failure());
+    story.mesh.world.run_for(20s);
+    story.check_collected_after(60s);
+}
+
+TEST_CASE("a link is written anew between a delete's look at it and the tombstone of the manifest") {
+    // The delete has seen no link, and who wrote it has seen the manifest before and after.
+    SeveredLink story;
+    World& world = story.mesh.world;
+    story.mesh.network.watch.hears = [&](std::size_t, const wire::Frame& frame, const std::function<void()>& hear) {
+        if (SeveredLink::puts(frame, story.key, false)) story.relinked_at = std::min(story.relinked_at, world.now());
+        const bool looked_again = world.now() - 500ms > story.relinked_at;
+        if (looked_again || !SeveredLink::puts(frame, repo::manifest_key(story.manifest), true)) hear();
+    };
+    story.delete_manifest();
+    story.check_collected_after(node::LinkRelease::kYoung);
 }
 
 }  // namespace fastreg::sim

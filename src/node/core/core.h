@@ -176,9 +176,9 @@ class Core final : private transfer::LocalBlobs {
     void relink_soon();
     void relink(const repo::Severed& severed);
     void write_link(const repo::Severed& severed, std::uint64_t size);
-    void take_link_back_if_needless(const repo::Severed& severed);
+    void take_link_back_if_needless(const repo::Severed& severed, int tries);
     /// Of a quorum; `then` is not called when there is none.
-    void ask_for_manifest(const repo::Severed& severed, std::function<void(bool there)> then);
+    void ask_for_manifest(const repo::Severed& severed, std::function<void(Result<bool> there)> then);
 
     // core/blobs.cc
     void act(directory::Action& action);

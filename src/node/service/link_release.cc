@@ -50,6 +50,8 @@ void LinkRelease::read_links(const std::vector<Digest>& blobs) {
                                 self->failed_ = true;
                             } else if (!rows->empty()) {
                                 self->sort_link(blob, rows->front());
+                            } else if (self->when_ == When::before) {
+                                self->released_.shared = true;  // lost in a split: it may be written anew just now
                             }
                             if (--self->open_ != 0) return;
                             if (self->failed_) return self->give_up({Errc::unavailable, 0, "its links cannot be read"});
