@@ -23,6 +23,10 @@ def push_images(node, count, size):
     return images
 
 
+def bytes_at(node):
+    return sum(map(os.path.getsize, blob_files(node)))
+
+
 def all_there(node, images, words):
     for repo, (digest, layer) in images.items():
         got = node.get(f"/v2/{repo}/manifests/v1", Accept="*/*")
@@ -71,6 +75,23 @@ def test_killed_in_the_middle_of_handing_off():
         mesh[1].cli("leave")
         for node in mesh.nodes[1:]:
             all_there(node, images, f"node {node.number}")
+
+
+def test_a_hand_off_goes_on_where_it_was_killed():
+    with Mesh(2, "--replicas", "1", "--upload-limit", "2MiB") as mesh:
+        images = push_images(mesh[1], 12, MIB)
+        mesh[1].cli("leave", "--no-wait")
+        until(lambda: bytes_at(mesh[2]) >= 3 * MIB, "a quarter is handed off", 30)
+        mesh[1].kill()
+        there = bytes_at(mesh[2])
+        check(there < 12 * MIB, f"killed in the middle: {there} bytes were handed off")
+        mesh.restart(mesh[1])
+        mesh.settle()
+        before = mesh[2].status()["bytes"]["in"]["peer"]["tcp"]
+        mesh[1].cli("leave")
+        moved = mesh[2].status()["bytes"]["in"]["peer"]["tcp"] - before
+        check(0 < moved <= 12 * MIB - there + 64 * KIB, f"{moved} bytes moved, of which {there} were there already")
+        all_there(mesh[2], images, "the one that stays")
 
 
 def test_a_node_that_hands_off_is_read_from_and_takes_no_pushes():
