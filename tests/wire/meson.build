@@ -7,8 +7,10 @@ test('wire', executable(
   'node_test.cc',
   'pack_test.cc',
   'rdma_test.cc',
+  'recorded_test.cc',
   'repo_test.cc',
   'sealing_test.cc',
   'transfer_test.cc',
+  cpp_args: ['-DFR_SOURCE_ROOT="' + meson.project_source_root() + '"'],
   dependencies: [wire_dep, doctest_dep],
 ), suite: 'unit')
