@@ -13,14 +13,6 @@ namespace {
 constexpr Duration kFormWithin = 30s;
 constexpr std::size_t kRushFrom = 4;  // other nodes; a seed offers chunks when three ask for them
 
-void invariant_turn(Stage& stage) {
-    stage.world.after(stage.nodes.size() > 12 || stage.plan.outage ? 1s : Duration(250ms), [&stage] {
-        stage.invariants.check();
-        stage.gc_clients.check();
-        invariant_turn(stage);
-    });
-}
-
 Duration slowed(const Stage& stage, Duration wait, Instant end) {
     return wait * stage.plan.slowness(stage.plan.active - (end - stage.world.now()));
 }
@@ -47,7 +39,6 @@ void form(Stage& stage) {
     for (std::size_t i = 0; i < stage.nodes.size(); ++i) {
         world.after(Duration{static_cast<std::int64_t>(world.rng.below(500'000'000))}, [&stage, i] { stage.start(i); });
     }
-    invariant_turn(stage);
     const Instant late = world.now() + kFormWithin;
     do {
         world.run_for(1s);

@@ -506,23 +506,18 @@ void Clients::promised() {
 }
 
 void Clients::check_stuck() {
-    std::erase_if(questions_, [&](const auto& entry) {
-        return nodes_[entry.second.node]->life() != entry.second.life;
-    });
+    const auto died = [this](std::size_t node, std::uint64_t life) { return nodes_[node]->life() != life; };
+    std::erase_if(questions_, [&](const auto& entry) { return died(entry.second.node, entry.second.life); });
+    std::erase_if(pulls_, [&](const auto& entry) { return died(entry.second->node, entry.second->life); });
     for (const auto& [id, question] : questions_) {
         if (world_.now() - question.since <= kRowsMax) continue;
         world_.broken("node " + std::to_string(question.node) + " neither does nor refuses what rows it was asked for");
     }
-    std::vector<std::shared_ptr<Pull>> open;
-    for (const auto& [id, pull] : pulls_) open.push_back(pull);
-    for (const auto& pull : open) {
-        if (nodes_[pull->node]->life() != pull->life) {
-            pulls_.erase(pull->id);
-        } else if (world_.now() - pull->since > kPullMax) {
-            world_.broken("node " + std::to_string(pull->node) + " neither gives nor refuses " +
-                          blobs_[pull->blob].digest.brief() + " for " +
-                          std::to_string(millis_of(kPullMax) / 1000) + " s, at byte " + std::to_string(pull->at));
-        }
+    for (const auto& [id, pull] : pulls_) {
+        if (world_.now() - pull->since <= kPullMax) continue;
+        world_.broken("node " + std::to_string(pull->node) + " neither gives nor refuses " +
+                      blobs_[pull->blob].digest.brief() + " for " + std::to_string(millis_of(kPullMax) / 1000) +
+                      " s, at byte " + std::to_string(pull->at));
     }
 }
 

@@ -105,7 +105,6 @@ class Ending {
             differs_.clear();
             for (const auto& [key, writes] : clients_.keys()) {
                 for (std::size_t i = 0; i < nodes_.size(); ++i) {
-                    if (nodes_.size() > 8 && !world_.rng.chance(4.0 / static_cast<double>(nodes_.size()))) continue;
                     ++left_;
                     read_until(i, key, late);
                 }
@@ -132,7 +131,6 @@ class Ending {
                 continue;
             }
             for (std::size_t i = 0; i < nodes_.size(); ++i) {
-                if (nodes_.size() > 4 && !world_.rng.chance(3.0 / static_cast<double>(nodes_.size()))) continue;
                 ++left_;
                 pull_until(i, blob, late);
             }

@@ -10,6 +10,7 @@ namespace fastreg::sim {
 namespace {
 
 constexpr Duration kEventful = 8s;  // of an outage: its beginning, the end of the grace in it, and its end
+constexpr std::uint64_t kBlobInAllMax = 100U << 20U;  // at the end each node has each blob, in memory
 
 Duration below(Duration span, Rng& rng) {
     return Duration{static_cast<std::int64_t>(rng.below(static_cast<std::uint64_t>(span.count())))};
@@ -23,6 +24,7 @@ Plan draw_short(std::uint64_t seed, Rng& rng) {
     if (seed % Plan::kLargeEvery == 0) plan.nodes = 19 + (seed / Plan::kLargeEvery * 13 + 18) % 32;
     if (seed % Plan::kHugeEvery == 0) plan.nodes = 200 - (seed / Plan::kHugeEvery + 19) % 20 * 7;
     plan.blob_max = rng.chance(0.03) ? 10U << 20U : rng.chance(0.15) ? 3U << 20U : 500U << 10U;
+    plan.blob_max = std::min<std::uint64_t>(plan.blob_max, kBlobInAllMax / plan.nodes);
     plan.latency = Duration{100'000 + static_cast<std::int64_t>(rng.below(3'000'000))};
     plan.rate = 2'000'000 + rng.below(100'000'000);
     plan.active = Duration{8'000'000'000 + static_cast<std::int64_t>(rng.below(12'000'000'000))};
@@ -34,7 +36,7 @@ Plan draw_short(std::uint64_t seed, Rng& rng) {
         const auto fault = static_cast<Fault>(rng.below(kDrawnFaults));
         if (destroys(fault) && destroyed) continue;
         destroyed = destroyed || destroys(fault);
-        const bool once = destroys(fault) || fault == Fault::loss;
+        const bool once = destroys(fault) || fault == Fault::loss || fault == Fault::duplication;
         for (std::uint64_t times = once ? 1 : 1 + rng.below(3); times > 0; --times) {
             const auto span = static_cast<std::uint64_t>(plan.active.count());
             plan.events.push_back({Duration{static_cast<std::int64_t>(rng.below(span))}, fault});

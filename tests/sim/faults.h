@@ -42,14 +42,15 @@ enum class Fault : std::uint8_t {
     withholds_last,
     forged_members,
     blackout,
+    duplication,
     gc,  // a look for garbage begins, and the node may die in the middle; only in the runs of Plan::gc
 };
-inline constexpr std::array<std::string_view, 30> kFaultNames = {
+inline constexpr std::array<std::string_view, 31> kFaultNames = {
     "loss",        "link_break",   "partition",  "one_way_cut", "crash",     "power_cut",  "restart",
     "move",        "wipe",         "slow_node",  "slow_disk",   "wrong_bytes", "forged_chain", "claims_all",
     "silent",      "disk_full",    "disk_error", "bit_flip",    "clock_skew", "tight_store", "leave",
     "pause",       "flap",         "clock_jump", "clock_drift", "old_version", "withholds_last", "forged_members",
-    "blackout", "gc"};
+    "blackout", "duplication", "gc"};
 [[nodiscard]] constexpr std::string_view name_of(Fault fault) {
     return kFaultNames[static_cast<std::size_t>(fault)];
 }

@@ -142,6 +142,7 @@ void GcClients::put_manifest(const PushPtr& push) {
                     std::to_string(status));
         const bool deleted = !push->alone || pushed.deletes != push->deletes;
         if (status == 201 && warning.empty() && !deleted) pushed.promised = true;
+        check();
     });
 }
 

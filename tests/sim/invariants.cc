@@ -9,14 +9,13 @@ namespace fastreg::sim {
 
 namespace {
 
-constexpr std::uint64_t kCatalogEvery = 8;  // events; a blob at random each time
-constexpr Duration kAfterCuts = 60s;        // R7: one mesh again
+constexpr Duration kAfterCuts = 60s;             // R7: one mesh again
 constexpr std::size_t kOpenRequestsMax = 2'000;  // of so few clients: more means that some never end
 
 }  // namespace
 
-Invariants::Invariants(World& world, Network& network, Nodes& nodes, Clients& clients)
-    : world_(world), network_(network), nodes_(nodes), clients_(clients) {
+Invariants::Invariants(World& world, Network& network, Nodes& nodes, Clients& clients, GcClients& gc_clients)
+    : world_(world), network_(network), nodes_(nodes), clients_(clients), gc_clients_(gc_clients) {
     network_.watch.sends = [this](std::size_t node, const wire::TransferMessage& message) {
         on_sent(node, message);
     };
@@ -102,22 +101,34 @@ void Invariants::on_heard(std::size_t node, const wire::Frame& frame, const std:
 }
 
 void Invariants::check_step() {
-    if (world_.touched == World::kNobody || world_.failure()) return;
-    SimNode& node = *nodes_[world_.touched];
-    if (!node.running()) return;
-    if (world_.members_may_differ) check_view(node);
-    check_queues(node);
-    if (world_.events() % kCatalogEvery == 0) check_catalog(node);
+    if (world_.touched != World::kNobody) {
+        check_node(*nodes_[world_.touched]);
+    } else {  // a client or a fault, which may have been at any
+        for (const auto& node : nodes_) check_node(*node);
+    }
+    clients_.check_stuck();
 }
 
-void Invariants::check() {
-    for (const auto& node : nodes_) {
-        if (world_.failure()) return;
-        if (node->running()) check_sums(*node);
-        if (node->running()) check_room(*node);
+void Invariants::check_node(SimNode& node) {
+    if (world_.failure()) return;
+    const bool stored = store_changed(node);
+    if (stored) gc_clients_.check();
+    if (!node.running()) return;
+    if (stored) check_catalog(node);
+    if (world_.members_may_differ) check_view(node);
+    if (world_.members_may_differ) check_sums(node);
+    check_queues(node);
+    check_room(node);
+    if (const auto named = honest_with(node, [](const transfer::PeerTotals& peer) { return peer.named > 0; })) {
+        world_.broken("an honest node is named as the one to blame: " + *named);
     }
-    if (const auto named = names_honest()) world_.broken("an honest node is named as the one to blame: " + *named);
-    clients_.check_stuck();
+}
+
+/// Its list of blobs or its files, since the last look.
+bool Invariants::store_changed(SimNode& node) {
+    const Stored now = {node.life(), node.disk_life(), node.fs().removals(),
+                        node.running() ? node.store().totals().blobs : 0};
+    return std::exchange(stored_[node.index()], now) != now;
 }
 
 void Invariants::check_queues(SimNode& node) {
@@ -173,15 +184,11 @@ void Invariants::check_view(SimNode& node) {
 }
 
 void Invariants::check_catalog(SimNode& node) {
-    const auto& blobs = clients_.blobs();
-    if (blobs.empty()) return;
-    const BlobTruth& blob = blobs[world_.rng.below(blobs.size())];
-    const auto info = node.store().find(blob.digest);
-    if (!info) return;
-    if (info->size != blob.bytes.size()) world_.broken("a blob is listed with another size");
-    const auto file = node.fs().stat(blob_path(blob.digest));
-    if (!file && file.error().code != Errc::not_found) return;
-    if (!file || file->size != info->size) {
+    for (const BlobTruth& blob : clients_.blobs()) {
+        const auto info = node.store().find(blob.digest);
+        if (!info) continue;
+        if (info->size != blob.bytes.size()) world_.broken("a blob is listed with another size");
+        if (node.fs().size_of(blob_path(blob.digest)) == info->size) continue;
         world_.broken("node " + std::to_string(node.index()) + " lists " + blob.digest.brief() +
                       " and has no such file");
     }
@@ -239,26 +246,23 @@ std::string Invariants::disagreement() const {
     return {};
 }
 
-std::optional<std::string> Invariants::honest_with(bool (*wrong)(const transfer::PeerTotals&)) const {
-    for (const auto& node : nodes_) {
-        if (!node->running()) continue;
-        for (const auto& peer : node->core().transfer().peers(world_.now())) {
-            if (!wrong(peer)) continue;
-            for (const auto& accused : nodes_) {
-                if (accused->id() != peer.node || liars_.contains(accused->index())) continue;
-                return "node " + std::to_string(accused->index()) + " by node " + std::to_string(node->index());
-            }
+std::optional<std::string> Invariants::honest_with(SimNode& node, bool (*wrong)(const transfer::PeerTotals&)) const {
+    for (const auto& peer : node.core().transfer().peers(world_.now())) {
+        if (!wrong(peer)) continue;
+        for (const auto& accused : nodes_) {
+            if (accused->id() != peer.node || liars_.contains(accused->index())) continue;
+            return "node " + std::to_string(accused->index()) + " by node " + std::to_string(node.index());
         }
     }
     return std::nullopt;
 }
 
-std::optional<std::string> Invariants::names_honest() const {
-    return honest_with([](const transfer::PeerTotals& peer) { return peer.named > 0; });
-}
-
 std::optional<std::string> Invariants::shuns_honest() const {
-    return honest_with([](const transfer::PeerTotals& peer) { return peer.quarantined; });
+    for (const auto& node : nodes_) {
+        if (!node->running()) continue;
+        if (auto who = honest_with(*node, [](const transfer::PeerTotals& peer) { return peer.quarantined; })) return who;
+    }
+    return std::nullopt;
 }
 
 }  // namespace fastreg::sim

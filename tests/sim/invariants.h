@@ -1,21 +1,20 @@
-// What must hold whatever happens: the cheap promises after every message, the others now and then, and
-// those about the end once the faults have stopped.
+// What must hold whatever happens, looked at after every event. What must hold once the faults have stopped is in
+// ending.cc.
 #pragma once
 
 #include <map>
 
 #include "tests/sim/clients.h"
+#include "tests/sim/gc_clients.h"
 
 namespace fastreg::sim {
 
 class Invariants {
   public:
-    Invariants(World& world, Network& network, Nodes& nodes, Clients& clients);
+    Invariants(World& world, Network& network, Nodes& nodes, Clients& clients, GcClients& gc_clients);
 
-    /// The view, the queues and the catalog of the node that an event just spoke to; after every event.
+    /// After every event: all of the node that it spoke to, and that no request is open for too long.
     void check_step();
-    /// What costs more, of all nodes: sums recounted, who was named, pulls that hang. A few times a second.
-    void check();
     /// The node has just started again on the disk it had.
     void check_durable(std::size_t node);
     /// Everybody who runs sees everybody who runs, and nobody else; else who does not.
@@ -28,8 +27,6 @@ class Invariants {
     void expect_trouble(Duration span);
     /// Peers may blame it and be right.
     void expect_blame(std::size_t node) { liars_.insert(node); }
-    /// Who says of whom that it lied, and it did not. At no time.
-    [[nodiscard]] std::optional<std::string> names_honest() const;
     /// Who deals no more with whom that did nothing wrong. Only while a chain is in doubt.
     [[nodiscard]] std::optional<std::string> shuns_honest() const;
 
@@ -43,11 +40,17 @@ class Invariants {
         std::uint64_t life = ~std::uint64_t{0};
         NodeId id;
     };
+    struct Stored {
+        std::uint64_t life = 0, disk_life = 0, removals = 0, blobs = 0;
+        bool operator==(const Stored&) const = default;
+    };
     void on_sent(std::size_t node, const wire::TransferMessage& message);
     void on_heard(std::size_t node, const wire::Frame& frame, const std::function<void()>& hear);
-    [[nodiscard]] std::optional<std::string> honest_with(bool (*wrong)(const transfer::PeerTotals&)) const;
+    [[nodiscard]] std::optional<std::string> honest_with(SimNode& node, bool (*wrong)(const transfer::PeerTotals&)) const;
     [[nodiscard]] std::function<void()> watch_pull(std::size_t node, const BlobTruth& blob);
     [[nodiscard]] bool could_give(SimNode& home, SimNode& to, const Digest& digest) const;
+    [[nodiscard]] bool store_changed(SimNode& node);
+    void check_node(SimNode& node);
     void check_sums(SimNode& node);
     void check_room(SimNode& node);
     void check_view(SimNode& node);
@@ -58,6 +61,8 @@ class Invariants {
     Network& network_;
     Nodes& nodes_;
     Clients& clients_;
+    GcClients& gc_clients_;
+    std::map<std::size_t, Stored> stored_;  // by number of the node, as of the last look
     std::map<std::pair<std::size_t, NodeId>, Seen> seen_;
     std::vector<Subject> subjects_;       // by number of the node, as of the last look
     std::map<NodeId, SimNode*> by_id_;  // those that run

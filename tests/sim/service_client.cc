@@ -67,8 +67,9 @@ std::string manifest_of(const std::vector<std::pair<Digest, std::size_t>>& layer
 }
 
 bool on_some_disk(const std::vector<std::unique_ptr<SimNode>>& nodes, const Digest& digest, std::uint64_t size) {
-    return std::ranges::any_of(
-        nodes, [&](const auto& node) { return node->fs().contents(blob_path(digest)).size() == size; });
+    return std::ranges::any_of(nodes, [&, path = blob_path(digest)](const auto& node) {
+        return node->fs().size_of(path) == size;
+    });
 }
 
 }  // namespace fastreg::sim

@@ -6,7 +6,6 @@
 
 #include "base/block_pool.h"
 #include "base/chain.h"
-#include "base/hash.h"
 #include "node/core/core.h"
 #include "node/downloads/downloads.h"
 #include "tests/sim/old_wire.h"
@@ -17,6 +16,7 @@ namespace {
 
 constexpr Duration kSendTimeout = 2s;         // what nobody acknowledges has failed
 constexpr Duration kRetransmission = 200ms;   // a lost segment costs so much
+constexpr Duration kTwinWithin = 3s;          // of a message that comes twice
 constexpr std::uint64_t kDeadlinesPerSecondMax = 5'000;
 constexpr std::uint64_t kFramesPerSecondMax = 10'000;  // of control; a busy node sends some hundreds
 
@@ -88,7 +88,6 @@ void Port::send_control(NodeId to, const Endpoint& address, wire::Purpose purpos
                            if (before->body.size() != frame.body.size()) net.world.count("frame.of_version_before");
                            frame = std::move(*before);
                        }
-                       net.note_frame(me, static_cast<std::size_t>(&host - net.hosts_.data()), frame);
                        ++net.world.frames[frame.type];
                        net.world.mix(frame.type + frame.body.size() * 256);
                        const auto hear = [&] { host.core->on_frame(self, purpose, frame); };
@@ -242,12 +241,13 @@ void Network::come_late(std::size_t from, std::size_t to, std::uint64_t life, st
     tell(to, life, last - world.now(), std::move(deliver));
 }
 
-void Network::note_frame(std::size_t from, std::size_t to, const wire::Frame& frame) {
-    if (frame.request == 0) return;
-    const std::array<std::uint64_t, 4> of = {from * 1000 + to, frame.type, frame.request, xxh3_64(frame.body)};
-    Instant& heard = heard_[xxh3_64(std::as_bytes(std::span(of)))];
-    if (heard != Instant{} && world.now() - heard < 10s) world.count("fault.duplicate_frame");
-    heard = world.now();
+void Network::come_again(std::size_t to, const LinkKey& where, std::function<void(Host&)> deliver) {
+    world.count("fault.duplicate_frame");
+    const Duration after{static_cast<std::int64_t>(world.rng.below(kTwinWithin.count()))};
+    tell(to, hosts_[to].life, where.second == wire::Purpose::data ? Duration{} : after,
+         [this, where, epoch = links_[where].epoch, deliver = std::move(deliver)](Host& host) {
+             if (links_[where].epoch == epoch) deliver(host);
+         });
 }
 
 void Network::forge(std::size_t from, std::size_t to, wire::Purpose purpose, wire::Frame frame) {
@@ -327,6 +327,7 @@ void Network::carry(std::size_t from, NodeId to_id, const Endpoint& address, wir
             if (where.second == wire::Purpose::data && links_[where].epoch != epoch) return;
             world.touched = to;
             world.members_may_differ = where.second == wire::Purpose::gossip;
+            if (options.duplication > 0 && world.rng.chance(options.duplication)) come_again(to, where, deliver);
             deliver(host);
         });
     });
@@ -396,7 +397,7 @@ void Network::block(std::size_t from, std::size_t to, bool is_blocked) {
 void Network::heal() {
     blocked_.clear();
     breaks_next_chunk_ = false;
-    options.loss = 0;
+    options.loss = options.duplication = 0;
     for (Host& host : hosts_) host.rate = 0;
 }
 

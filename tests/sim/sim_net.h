@@ -40,6 +40,7 @@ struct NetOptions {
     Duration jitter = 200us;
     std::uint64_t bytes_per_second = 100'000'000;
     double loss = 0;  // of one frame, seen as the time of a retransmission
+    double duplication = 0;  // that a message comes twice; TCP spares a node that, a peer with a defect does not
 };
 
 /// One life of one node on the network: what its Core calls. Dies with the process.
@@ -173,7 +174,8 @@ class Network {
     /// The link broke with the frame under way. A socket gives what it has before it says so, and what was sent again
     /// on the next link may be there before it.
     void come_late(std::size_t from, std::size_t to, std::uint64_t life, std::function<void(Host&)> deliver);
-    void note_frame(std::size_t from, std::size_t to, const wire::Frame& frame);
+    /// The message has just come. On a link for chunks its twin is the next one; others are passed by later ones.
+    void come_again(std::size_t to, const LinkKey& where, std::function<void(Host&)> deliver);
     void failed(std::size_t from, NodeId to, const Endpoint& address, wire::Purpose purpose, Duration after);
     void break_link(const LinkKey& key, Duration after);
     void lost_data(std::size_t index, NodeId peer);
@@ -190,7 +192,6 @@ class Network {
     std::set<std::size_t> part_;
     bool breaks_next_chunk_ = false;
     std::map<std::pair<std::size_t, std::size_t>, Instant> late_last_;  // late frames keep their order, too
-    std::map<std::uint64_t, Instant> heard_;  // by the hash of a frame, to count those that come twice
 };
 
 }  // namespace fastreg::sim

@@ -16,7 +16,7 @@ void Striker::strike(Fault fault) {
     const std::size_t other = (i + 1 + world_.rng.below(nodes_.size() - 1)) % nodes_.size();
     const bool needs_process = fault != Fault::loss && fault != Fault::link_break &&
                                fault != Fault::partition && fault != Fault::one_way_cut &&
-                               fault != Fault::blackout;
+                               fault != Fault::blackout && fault != Fault::duplication;
     if (needs_process && !node.running()) return;
     // By design (docs/PROTOCOL.md, "Repositories") a mesh of three takes the word of the one that is left
     // when a second one is away and the third has a new disk. That alone is spared: what the one that is
@@ -48,6 +48,9 @@ void Striker::strike(Fault fault) {
     switch (fault) {
         case Fault::loss:
             network_.options.loss = 0.01 + 0.1 * world_.rng.unit();
+            break;
+        case Fault::duplication:
+            network_.options.duplication = 0.02 + 0.2 * world_.rng.unit();
             break;
         case Fault::link_break:
             network_.break_links(i, other);

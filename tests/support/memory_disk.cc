@@ -96,7 +96,7 @@ InodePtr MemoryDisk::find(const std::string& path) const {
 }
 
 void MemoryDisk::change(NameChange change) {
-    if (change.from_dir) change.from_dir->cached_names.erase(change.from);
+    if (change.from_dir) removals += change.from_dir->cached_names.erase(change.from);
     if (change.to_dir) change.to_dir->cached_names[change.to] = change.inode;
     pending_names.push_back(std::move(change));
 }

@@ -67,6 +67,7 @@ struct MemoryDisk {
     InodePtr root = make_directory();
     std::vector<NameChange> pending_names;
     std::shared_ptr<std::uint64_t> used_pages = std::make_shared<std::uint64_t>(0);
+    std::uint64_t removals = 0;
     std::uint64_t capacity = 0;    // bytes
     std::uint64_t generation = 0;  // grows with each loss of power: files opened before are useless
     std::set<std::string> locks;

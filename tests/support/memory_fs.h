@@ -9,6 +9,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -27,6 +28,8 @@ class MemoryFs final : public store::Fs {
     // Faults. Operations are counted from 0: every call that changes something or makes it durable
     // (creating open, pwrite, fdatasync, truncate, rename, fsync_dir, unlink, a mkdirs that makes one).
     [[nodiscard]] std::uint64_t operations() const;
+    /// Names that were unlinked or renamed.
+    [[nodiscard]] std::uint64_t removals() const;
     /// Calls that only read, from 0.
     [[nodiscard]] std::uint64_t reads() const;
     /// The nth operation from now (0 is the next) fails with `os_errno`; it alone, or all from it on.
@@ -66,6 +69,8 @@ class MemoryFs final : public store::Fs {
     [[nodiscard]] std::vector<std::string> files() const;
     /// The whole content as reads see it; empty when there is none.
     [[nodiscard]] Bytes contents(const std::string& path) const;
+    /// Unlike stat(), it is not counted and meets no fault.
+    [[nodiscard]] std::optional<std::uint64_t> size_of(const std::string& path) const;
 
     [[nodiscard]] Result<std::unique_ptr<store::File>> open(const std::string& path,
                                                             store::OpenMode mode) override;

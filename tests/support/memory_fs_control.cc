@@ -12,6 +12,11 @@ std::uint64_t MemoryFs::operations() const {
     return disk_->faults.operations;
 }
 
+std::uint64_t MemoryFs::removals() const {
+    const std::lock_guard lock(disk_->mutex);
+    return disk_->removals;
+}
+
 std::uint64_t MemoryFs::reads() const {
     const std::lock_guard lock(disk_->mutex);
     return disk_->faults.reads;
@@ -144,6 +149,12 @@ Bytes MemoryFs::contents(const std::string& path) const {
     const std::lock_guard lock(disk_->mutex);
     const auto inode = disk_->find(path);
     return inode && !inode->is_directory ? inode->cached : Bytes{};
+}
+
+std::optional<std::uint64_t> MemoryFs::size_of(const std::string& path) const {
+    const std::lock_guard lock(disk_->mutex);
+    const auto inode = disk_->find(path);
+    return inode && !inode->is_directory ? std::optional(inode->cached.size()) : std::nullopt;
 }
 
 }  // namespace fastreg::test
