@@ -290,8 +290,8 @@ TEST_CASE("an image keeps a layer that the other part of a split mesh has releas
 
 namespace {
 
-/// An image whose layer has lost its link, as a delete in the other part of a split mesh leaves it. The owners are about
-/// to find that the manifest is there, and to write the link anew.
+/// An image whose layer has lost its link, as a delete in the other part of a split mesh leaves it. The owners are
+/// about to find that the manifest is there, and to write the link anew.
 struct SeveredLink : Garbage {
     SeveredLink() : Garbage(1) {
         REQUIRE(begun);

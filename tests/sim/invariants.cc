@@ -260,7 +260,8 @@ std::optional<std::string> Invariants::honest_with(SimNode& node, bool (*wrong)(
 std::optional<std::string> Invariants::shuns_honest() const {
     for (const auto& node : nodes_) {
         if (!node->running()) continue;
-        if (auto who = honest_with(*node, [](const transfer::PeerTotals& peer) { return peer.quarantined; })) return who;
+        auto who = honest_with(*node, [](const transfer::PeerTotals& peer) { return peer.quarantined; });
+        if (who) return who;
     }
     return std::nullopt;
 }

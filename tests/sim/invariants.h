@@ -46,7 +46,8 @@ class Invariants {
     };
     void on_sent(std::size_t node, const wire::TransferMessage& message);
     void on_heard(std::size_t node, const wire::Frame& frame, const std::function<void()>& hear);
-    [[nodiscard]] std::optional<std::string> honest_with(SimNode& node, bool (*wrong)(const transfer::PeerTotals&)) const;
+    [[nodiscard]] std::optional<std::string> honest_with(SimNode& node,
+                                                         bool (*wrong)(const transfer::PeerTotals&)) const;
     [[nodiscard]] std::function<void()> watch_pull(std::size_t node, const BlobTruth& blob);
     [[nodiscard]] bool could_give(SimNode& home, SimNode& to, const Digest& digest) const;
     [[nodiscard]] bool store_changed(SimNode& node);
