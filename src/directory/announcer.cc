@@ -158,7 +158,7 @@ void Announcer::on_member(Instant now, const Member& member, Outbox& out) {
 
 void Announcer::on_ack(Instant now, const NodeId& from, const wire::AnnounceAck& message,
                        Outbox& out) {
-    if (message.request == 0) {  // the owner had dropped this node
+    if (message.request == 0) {  // the owner had dropped this node, or lost count
         if (message.unknown && mesh_.table.find(from) != nullptr) {
             Link& link = link_to(from);
             compare_all(now, from, link);

@@ -1,6 +1,7 @@
 #include "directory/keeper.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace fastreg::directory {
 
@@ -72,19 +73,19 @@ void Keeper::keep_for_now(Instant now, ShardId shard) {
 void Keeper::on_member(Instant now, const Member& member) {
     if (member.id == mesh_.self) return;
     if (member.state == MemberState::dead || member.state == MemberState::left) {
-        const bool had_some = ledger_.retire(member.id);
+        const auto spoke_in = ledger_.retire(member.id);  // may be the life after the one that is dead
         if (member.state == MemberState::left) {
             dropped_.erase(member.id);
-        } else if (had_some) {
+        } else if (spoke_in) {
             if (dropped_.size() >= kDroppedMax) dropped_.erase(dropped_.begin());
-            dropped_[member.id] = {member.boot_epoch, Instant::never(), 0};
+            dropped_[member.id] = {std::max(*spoke_in, member.boot_epoch), Instant::never(), 0};
         }
         return;
     }
     ledger_.retire_older(member.id, member.boot_epoch);
     const auto dropped = dropped_.find(member.id);
     if (dropped == dropped_.end()) return;
-    if (dropped->second.epoch != member.boot_epoch) {
+    if (dropped->second.epoch < member.boot_epoch) {
         dropped_.erase(dropped);  // one that starts anew says all by itself
     } else if (member.reachable() && dropped->second.tell_at == Instant::never()) {
         dropped->second.tell_at = now;
@@ -138,7 +139,9 @@ void Keeper::on_announce(Instant now, const NodeId& from, const wire::Announce& 
 
 void Keeper::on_summary(Instant now, const NodeId& from, const wire::ShardSummary& message, Outbox& out) {
     if (!accepts(from, message.epoch) || !ledger_.open(from, message.epoch)) return;
-    ledger_.last_seq(from) = message.seq;
+    // An old one that comes again; so may the changes that followed it, and undo later ones.
+    const bool goes_back = message.seq < std::exchange(ledger_.last_seq(from), message.seq);
+    if (goes_back) out.emplace_back(Send{from, wire::AnnounceAck{0, true, 0}});
     if (const auto dropped = dropped_.find(from); dropped != dropped_.end() && dropped->second.told > 0) {
         dropped_.erase(dropped);  // it compares everything then
     }

@@ -44,16 +44,16 @@ std::uint64_t& Ledger::last_seq(const NodeId& node) {
     return slots_[by_node_.at(node)].last_seq;
 }
 
-bool Ledger::retire(const NodeId& node) {
+std::optional<BootEpoch> Ledger::retire(const NodeId& node) {
     const auto found = by_node_.find(node);
-    if (found == by_node_.end()) return false;
+    if (found == by_node_.end()) return std::nullopt;
     Slot& slot = slots_[found->second];
     slot.alive = false;
     slot.sums.clear();
     slot.refused.clear();
     dead_.push_back(found->second);
     by_node_.erase(found);
-    return true;
+    return slot.epoch;
 }
 
 void Ledger::retire_older(const NodeId& node, BootEpoch epoch) {

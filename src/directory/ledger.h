@@ -37,8 +37,8 @@ class Ledger {
     [[nodiscard]] bool knows(const NodeId& node) const { return by_node_.contains(node); }
     /// The last announcement taken from this holder; 0 for none. The holder is open.
     [[nodiscard]] std::uint64_t& last_seq(const NodeId& node);
-    /// All this holder ever said is void. False when it had said nothing.
-    bool retire(const NodeId& node);
+    /// All this holder ever said is void. In which epoch it had said that; nothing when it had said nothing.
+    std::optional<BootEpoch> retire(const NodeId& node);
     void retire_older(const NodeId& node, BootEpoch epoch);
 
     /// One change of an open holder. False when the entry was not kept because of a limit.

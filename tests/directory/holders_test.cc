@@ -525,3 +525,42 @@ TEST_CASE("a holder hears late that an owner has started anew: its next word is 
     net.run_for(5s);
     CHECK(net.at(1).core->named(net.now, blob(2)).size() == 1);
 }
+
+TEST_CASE("an owner hears of a holder's death after the first words of its next life") {
+    // Seed 2875: they were void with the rest, and one that has started anew is not asked to say all again.
+    Net net(1);
+    net.start(0);
+    net.start(1);
+    net.run_for(1s);
+    Member before = net.at(0).member;
+    Member next = before;
+    ++next.boot_epoch;
+    net.at(0).core = std::make_unique<Directory>(next.id, next.boot_epoch, Options{}, net.rng.fork());
+    net.inform(next.id, next);
+    net.inform(next.id, net.at(1).member);
+    net.have(0, blob(1), HolderKind::home);
+    net.run_for(1s);
+    REQUIRE(net.at(1).core->named(net.now, blob(1)).size() == 1);
+    before.state = MemberState::dead;
+    net.inform(node_id(1), before);
+    net.inform(node_id(1), next);
+    net.run_for(5s);
+    CHECK(net.at(1).core->named(net.now, blob(1)).size() == 1);
+}
+
+TEST_CASE("a comparison and what followed it come a second time, behind later words") {
+    // Seed 3389: the owner went back to that number, forgot the shard as it was told, and the holder never knew.
+    Net net(1);
+    net.start(0);
+    net.start(1);
+    net.run_for(1s);
+    for (std::uint64_t n = 1; n <= 3; ++n) {
+        net.have(0, blob(n), HolderKind::home);
+        net.run_for(1s);
+    }
+    const BootEpoch epoch = net.at(0).member.boot_epoch;
+    net.hear(node_id(1), 0, wire::ShardSummary{1'000, epoch, 1, {}});
+    net.hear(node_id(1), 0, wire::Announce{1'001, epoch, 2, {shard_of(blob(3))}, {}});
+    net.run_for(5s);
+    CHECK(net.at(1).core->named(net.now, blob(3)).size() == 1);
+}
