@@ -50,10 +50,8 @@ std::vector<NodeId> Swarm::dial(Instant now, Context& context) {
     for (const auto& [node, neighbour] : neighbours_) seeds += neighbour.complete ? 1 : 0;
     for (auto& [node, candidate] : candidates_) {
         if (candidate.banned || now < candidate.not_before || neighbours_.contains(node)) continue;
-        if (const Peer* peer = context.find_peer(node); peer && peer->quarantined(now)) {
-            candidate.not_before = peer->usable_from();
-            continue;
-        }
+        // Looked at each time: another download may absolve it.
+        if (const Peer* peer = context.find_peer(node); peer && peer->quarantined(now)) continue;
         const bool near = context.near(node);
         Rank rank = near ? Rank::near : candidate.complete ? Rank::far_seed : Rank::far;
         if (candidate.complete && near && seeds < kSeedsDialled) {

@@ -137,30 +137,92 @@ TEST_CASE("a holder is not named for the bad chunk of another that gave a part o
     CHECK_FALSE(rig.all<FetchChunk>().empty());
 }
 
+namespace {
+
+/// A download in which node 2 has sent a chunk that does not fit the chain of node 1, and is avoided for it.
+struct SenderInDoubt : CoreRig {
+    SenderInDoubt() {
+        start(false);
+        ChunkMap some(grid.count(), true);
+        some.clear(15);
+        source(2, some);
+        source(1);
+        want_other();
+        wait(20ms);
+        const auto links = chain.bytes();
+        core.on_message(now, node(1), wire::ChainPage{digest, grid.blob_size(), 0, Bytes(links.begin(), links.end())},
+                        out);
+        const auto asked = all<FetchChunk>();
+        const auto of_two = std::ranges::find(asked, node(2), &FetchChunk::from);
+        REQUIRE(of_two != asked.end());
+        chunk = *of_two;
+    }
+    void want_other() {
+        other.value[0] = std::byte{2};
+        core.want(now, other, grid.blob_size(), {}, {}, out);
+        core.on_opened(now, other, {}, {}, out);
+    }
+    void send_the_chunk() {
+        arrive(chunk, ChunkOutcome::bad_link);
+        REQUIRE(avoided());
+    }
+    [[nodiscard]] bool avoided() const {
+        return std::ranges::any_of(core.peers(now), [](const PeerTotals& peer) { return peer.quarantined; });
+    }
+    /// To node 2, of the other blob.
+    template <class Message>
+    [[nodiscard]] auto sent() {
+        return std::ranges::count_if(all<Send>(), [this](const Send& send) {
+            const auto* message = std::get_if<Message>(&send.message);
+            return send.to == node(2) && message != nullptr && message->digest == other;
+        });
+    }
+
+    Digest other = digest;  // of a second download
+    FetchChunk chunk;
+};
+
+}  // namespace
+
 TEST_CASE("a sender in doubt goes free when the download ends without the truth") {
     // Nobody can tell any more whose fault it was.
-    CoreRig rig;
-    rig.start(false);
-    ChunkMap some(rig.grid.count(), true);
-    some.clear(15);
-    rig.source(2, some);
-    rig.source(1);
-    rig.wait(20ms);
-    const auto links = rig.chain.bytes();
-    rig.core.on_message(rig.now, node(1),
-                        wire::ChainPage{rig.digest, rig.grid.blob_size(), 0, Bytes(links.begin(), links.end())},
-                        rig.out);
-    const auto asked = rig.all<FetchChunk>();
-    const auto of_two = std::ranges::find(asked, node(2), &FetchChunk::from);
-    REQUIRE(of_two != asked.end());
-    const auto avoided = [&] {
-        return std::ranges::any_of(rig.core.peers(rig.now), [](const PeerTotals& p) { return p.quarantined; });
-    };
-    rig.arrive(*of_two, ChunkOutcome::bad_link);
-    CHECK(avoided());
+    SenderInDoubt rig;
+    rig.send_the_chunk();
     CHECK(rig.all<Blame>().empty());
     rig.core.cancel(rig.now, rig.digest, rig.out);
-    CHECK_FALSE(avoided());
+    CHECK_FALSE(rig.avoided());
+}
+
+TEST_CASE("a sender in doubt that goes free is asked for other blobs at once") {
+    // Seed 4659: their downloads waited for the end of a quarantine that was lifted, and were given up first.
+    SenderInDoubt rig;
+    rig.send_the_chunk();
+    rig.core.on_holders(rig.now, rig.other, {}, {{node(2), true}}, rig.out);
+    rig.wait(1s);
+    CHECK(rig.sent<wire::Interest>() == 0);
+    rig.core.cancel(rig.now, rig.digest, rig.out);
+    rig.wait(200ms);
+    CHECK(rig.sent<wire::Interest>() == 1);
+}
+
+TEST_CASE("who is avoided for one blob is not asked for the links of another") {
+    // Seed 4659, too: a liar that was named gave its chain again, and the honest holder's chunks did not fit.
+    SenderInDoubt rig;
+    rig.core.on_holders(rig.now, rig.other, {}, {{node(2), true}}, rig.out);
+    rig.wait(20ms);
+    REQUIRE(rig.sent<wire::Interest>() == 1);
+    wire::Map map;
+    map.digest = rig.other;
+    map.size = rig.grid.blob_size();
+    map.complete = true;
+    map.chunks = ChunkMap(rig.grid.count(), true);
+    rig.core.on_message(rig.now, node(2), map, rig.out);
+    rig.wait(20ms);
+    rig.send_the_chunk();
+    const auto before = rig.sent<wire::ChainRequest>();
+    REQUIRE(before > 0);
+    rig.wait(1s);
+    CHECK(rig.sent<wire::ChainRequest>() == before);
 }
 
 TEST_CASE("a download whose only source is in quarantine for another blob ends, and does not wait it out") {
