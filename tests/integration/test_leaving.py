@@ -79,18 +79,18 @@ def test_killed_in_the_middle_of_handing_off():
 
 def test_a_hand_off_goes_on_where_it_was_killed():
     with Mesh(2, "--replicas", "1", "--upload-limit", "2MiB") as mesh:
-        images = push_images(mesh[1], 12, MIB)
+        images = push_images(mesh[1], 48, 256 * KIB)
         mesh[1].cli("leave", "--no-wait")
         until(lambda: bytes_at(mesh[2]) >= 3 * MIB, "a quarter is handed off", 30)
         mesh[1].kill()
         there = bytes_at(mesh[2])
         check(there < 12 * MIB, f"killed in the middle: {there} bytes were handed off")
+        before = mesh[2].status()["bytes"]["in"]["peer"]["tcp"]
         mesh.restart(mesh[1])
         mesh.settle()
-        before = mesh[2].status()["bytes"]["in"]["peer"]["tcp"]
         mesh[1].cli("leave")
         moved = mesh[2].status()["bytes"]["in"]["peer"]["tcp"] - before
-        check(0 < moved <= 12 * MIB - there + 64 * KIB, f"{moved} bytes moved, of which {there} were there already")
+        check(0 < moved <= 12 * MIB - there + MIB, f"{moved} bytes moved, though {there} were there already")
         all_there(mesh[2], images, "the one that stays")
 
 

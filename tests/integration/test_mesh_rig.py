@@ -1,4 +1,5 @@
 """tools/mesh-rig, on which the figures of a fan-out are measured: it runs every system, and leaves nothing behind."""
+import ctypes
 import glob
 import os
 import re
@@ -11,12 +12,18 @@ from harness import PATIENCE, check, equal, run_cases, until  # noqa: E402
 
 RIG = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../tools/mesh-rig")
 NODES = 3
+PR_SET_PDEATHSIG = 1
+
+
+def as_from_a_terminal():
+    """SIGINT is heard; and it ends with this program, whatever went wrong."""
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
+    ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGTERM)
 
 
 def start(*words):
     return subprocess.Popen([RIG, "--nodes", str(NODES), *words], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                            stderr=subprocess.STDOUT, text=True, start_new_session=True,
-                            preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL))
+                            stderr=subprocess.STDOUT, text=True, start_new_session=True, preexec_fn=as_from_a_terminal)
 
 
 def namespaces(rig):
@@ -33,9 +40,13 @@ def processes(rig):
 
 
 def in_the_middle_of_a_fan_out():
-    rig = start("--rate", "10", "--size", "16")
-    until(lambda: sum(bool(glob.glob(f"{folder}/n{number}/partial/sha256-*")) for folder in folders(rig)
-                      for number in range(1, NODES + 1)) == NODES, "all nodes fetch", 60)
+    rig = start("--rate", "5", "--size", "6")
+
+    def all_fetch():
+        if rig.poll() is not None:
+            check(False, f"it has ended: {rig.stdout.read()}")
+        return all(glob.glob(f"/dev/shm/fastreg-bench-{rig.pid}-*/n{n}/partial/sha256-*") for n in range(1, NODES + 1))
+    until(all_fetch, "all nodes fetch", 60)
     equal(len(namespaces(rig)), NODES + 2, "namespaces: one for each node, the source and the bridge")
     check(len(processes(rig)) >= NODES + 2, f"the rig, the source and the nodes run: {processes(rig)}")
     return rig

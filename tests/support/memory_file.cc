@@ -67,6 +67,7 @@ Status MemoryFile::truncate(std::uint64_t size) {
     const std::lock_guard lock(disk_->mutex);
     const int code = disk_->faults.begin("truncate " + path_ + " " + std::to_string(size));
     if (code != 0 || stale()) return error(code, "resize");
+    disk_->removals += size < inode_->cached.size() ? 1 : 0;
     inode_->resize(size);
     return {};
 }

@@ -28,7 +28,7 @@ class MemoryFs final : public store::Fs {
     // Faults. Operations are counted from 0: every call that changes something or makes it durable
     // (creating open, pwrite, fdatasync, truncate, rename, fsync_dir, unlink, a mkdirs that makes one).
     [[nodiscard]] std::uint64_t operations() const;
-    /// Names that were unlinked or renamed.
+    /// Names that were unlinked or renamed, and files that were cut short.
     [[nodiscard]] std::uint64_t removals() const;
     /// Calls that only read, from 0.
     [[nodiscard]] std::uint64_t reads() const;
