@@ -74,7 +74,7 @@ void Keeper::on_member(Instant now, const Member& member) {
     if (member.id == mesh_.self) return;
     if (member.state == MemberState::dead || member.state == MemberState::left) {
         const auto spoke_in = ledger_.retire(member.id);  // may be the life after the one that is dead
-        if (member.state == MemberState::left) {
+        if (member.state == MemberState::left && spoke_in.value_or(0) <= member.boot_epoch) {
             dropped_.erase(member.id);
         } else if (spoke_in) {
             if (dropped_.size() >= kDroppedMax) dropped_.erase(dropped_.begin());

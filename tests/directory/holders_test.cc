@@ -541,7 +541,8 @@ TEST_CASE("an owner hears of a holder's death after the first words of its next 
     net.have(0, blob(1), HolderKind::home);
     net.run_for(1s);
     REQUIRE(net.at(1).core->named(net.now, blob(1)).size() == 1);
-    before.state = MemberState::dead;
+    SUBCASE("dead") { before.state = MemberState::dead; }
+    SUBCASE("left, as is said of one whose address another has") { before.state = MemberState::left; }
     net.inform(node_id(1), before);
     net.inform(node_id(1), next);
     net.run_for(5s);
