@@ -62,7 +62,7 @@ void Download::ask_for_chain(Instant now, Outbox& out) {
     const bool hears_more = trust_.has_room() || now >= stored_at_ + kChainStall;
     for (const auto& [node, neighbour] : swarm_.all()) {
         if (!neighbour.answered || !trust_.may_give(node, neighbour.authority())) continue;
-        if (const Peer* peer = context_.find_peer(node); peer && peer->quarantined(now)) continue;
+        if (const Peer* peer = context_.find_peer(node); peer && peer->named > 0 && peer->quarantined(now)) continue;
         if (now < chain_aside_at_ + kChainStall && doubted_givers_.contains(node)) continue;  // others first
         if (neighbour.authority() && neighbour.owes_links(now, kChainWithin)) authority_is_late = true;
         if (neighbour.chain_asked != Instant::never() && now < neighbour.chain_asked + kChainWithin) {

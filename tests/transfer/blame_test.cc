@@ -139,55 +139,50 @@ TEST_CASE("a holder is not named for the bad chunk of another that gave a part o
 
 namespace {
 
-/// A download in which node 2 has sent a chunk that does not fit the chain of node 1, and is avoided for it.
-struct SenderInDoubt : CoreRig {
-    SenderInDoubt() {
+/// A download from node 1, which gave the chain, and from node 2; and a second one that knows of no holder yet.
+struct TwoDownloads : CoreRig {
+    TwoDownloads() {
         start(false);
         ChunkMap some(grid.count(), true);
         some.clear(15);
         source(2, some);
         source(1);
-        want_other();
+        other.value[0] = std::byte{2};
+        core.want(now, other, grid.blob_size(), {}, {}, out);
+        core.on_opened(now, other, {}, {}, out);
         wait(20ms);
         const auto links = chain.bytes();
         core.on_message(now, node(1), wire::ChainPage{digest, grid.blob_size(), 0, Bytes(links.begin(), links.end())},
                         out);
+    }
+    /// That names node 1, and leaves node 2 in doubt.
+    void bad_chunk_from(const NodeId& sender) {
         const auto asked = all<FetchChunk>();
-        const auto of_two = std::ranges::find(asked, node(2), &FetchChunk::from);
-        REQUIRE(of_two != asked.end());
-        chunk = *of_two;
-    }
-    void want_other() {
-        other.value[0] = std::byte{2};
-        core.want(now, other, grid.blob_size(), {}, {}, out);
-        core.on_opened(now, other, {}, {}, out);
-    }
-    void send_the_chunk() {
-        arrive(chunk, ChunkOutcome::bad_link);
+        const auto fetch = std::ranges::find(asked, sender, &FetchChunk::from);
+        REQUIRE(fetch != asked.end());
+        arrive(*fetch, ChunkOutcome::bad_link);
         REQUIRE(avoided());
     }
     [[nodiscard]] bool avoided() const {
         return std::ranges::any_of(core.peers(now), [](const PeerTotals& peer) { return peer.quarantined; });
     }
-    /// To node 2, of the other blob.
     template <class Message>
-    [[nodiscard]] auto sent() {
+    [[nodiscard]] auto sent_of_other() {
         return std::ranges::count_if(all<Send>(), [this](const Send& send) {
             const auto* message = std::get_if<Message>(&send.message);
-            return send.to == node(2) && message != nullptr && message->digest == other;
+            return message != nullptr && message->digest == other;
         });
     }
 
-    Digest other = digest;  // of a second download
-    FetchChunk chunk;
+    Digest other = digest;
 };
 
 }  // namespace
 
 TEST_CASE("a sender in doubt goes free when the download ends without the truth") {
     // Nobody can tell any more whose fault it was.
-    SenderInDoubt rig;
-    rig.send_the_chunk();
+    TwoDownloads rig;
+    rig.bad_chunk_from(node(2));
     CHECK(rig.all<Blame>().empty());
     rig.core.cancel(rig.now, rig.digest, rig.out);
     CHECK_FALSE(rig.avoided());
@@ -195,34 +190,33 @@ TEST_CASE("a sender in doubt goes free when the download ends without the truth"
 
 TEST_CASE("a sender in doubt that goes free is asked for other blobs at once") {
     // Seed 4659: their downloads waited for the end of a quarantine that was lifted, and were given up first.
-    SenderInDoubt rig;
-    rig.send_the_chunk();
+    TwoDownloads rig;
+    rig.bad_chunk_from(node(2));
     rig.core.on_holders(rig.now, rig.other, {}, {{node(2), true}}, rig.out);
     rig.wait(1s);
-    CHECK(rig.sent<wire::Interest>() == 0);
+    CHECK(rig.sent_of_other<wire::Interest>() == 0);
     rig.core.cancel(rig.now, rig.digest, rig.out);
     rig.wait(200ms);
-    CHECK(rig.sent<wire::Interest>() == 1);
+    CHECK(rig.sent_of_other<wire::Interest>() == 1);
 }
 
-TEST_CASE("who is avoided for one blob is not asked for the links of another") {
-    // Seed 4659, too: a liar that was named gave its chain again, and the honest holder's chunks did not fit.
-    SenderInDoubt rig;
-    rig.core.on_holders(rig.now, rig.other, {}, {{node(2), true}}, rig.out);
+TEST_CASE("who is named for one blob is not asked for the links of another") {
+    // Seed 4659, too: the liar gave its chain again, and the honest holder's chunks did not fit.
+    TwoDownloads rig;
+    rig.core.on_holders(rig.now, rig.other, {}, {{node(1), true}}, rig.out);
     rig.wait(20ms);
-    REQUIRE(rig.sent<wire::Interest>() == 1);
     wire::Map map;
     map.digest = rig.other;
     map.size = rig.grid.blob_size();
     map.complete = true;
     map.chunks = ChunkMap(rig.grid.count(), true);
-    rig.core.on_message(rig.now, node(2), map, rig.out);
+    rig.core.on_message(rig.now, node(1), map, rig.out);
     rig.wait(20ms);
-    rig.send_the_chunk();
-    const auto before = rig.sent<wire::ChainRequest>();
+    rig.bad_chunk_from(node(1));
+    const auto before = rig.sent_of_other<wire::ChainRequest>();
     REQUIRE(before > 0);
     rig.wait(1s);
-    CHECK(rig.sent<wire::ChainRequest>() == before);
+    CHECK(rig.sent_of_other<wire::ChainRequest>() == before);
 }
 
 TEST_CASE("a download whose only source is in quarantine for another blob ends, and does not wait it out") {
