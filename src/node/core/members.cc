@@ -127,6 +127,7 @@ void Core::keep_seed(const Endpoint& seed) {
     std::erase(joined_by_hand_, seed);
     if (joined_by_hand_.size() == kJoinedByHandMax) joined_by_hand_.erase(joined_by_hand_.begin());
     joined_by_hand_.push_back(seed);
+    set_seeds({seeds_.begin(), seeds_.end()});  // they may have been replaced since join()
 }
 
 void Core::withdraw(const Endpoint& seed) {
