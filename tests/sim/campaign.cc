@@ -11,6 +11,7 @@ namespace fastreg::sim {
 namespace {
 
 constexpr Duration kFormWithin = 30s;
+constexpr Duration kRunMax = 2h;  // twice the longest outage and all waits of the ending
 constexpr std::size_t kRushFrom = 4;  // other nodes; a seed offers chunks when three ask for them
 
 Duration slowed(const Stage& stage, Duration wait, Instant end) {
@@ -51,6 +52,7 @@ void form(Stage& stage) {
 void run(Stage& stage) {
     World& world = stage.world;
     const Plan& plan = stage.plan;
+    world.after(kRunMax, [&world] { world.broken("the run has no end"); });
     form(stage);
     if (world.failure()) return;
     world.note("formed");

@@ -8,6 +8,7 @@ namespace fastreg::sim {
 namespace {
 
 constexpr std::size_t kImagesMax = 12;
+constexpr Duration kAnswerMax = 120s;  // by then the node must have said yes or no
 
 }  // namespace
 
@@ -77,7 +78,24 @@ void GcClients::race() {
 }
 
 void GcClients::ask(std::size_t node, registry::Route route, std::string body, Status done) {
-    ask_service(world_, *nodes_[node], std::move(route), std::move(body), std::move(done));
+    ask_service(world_, *nodes_[node], std::move(route), std::move(body),
+                [this, question = asked(node), done = std::move(done)](unsigned status, const std::string& warning) {
+                    questions_.erase(question);
+                    done(status, warning);
+                });
+}
+
+std::uint64_t GcClients::asked(std::size_t node) {
+    questions_[++last_question_] = {node, nodes_[node]->life(), world_.now()};
+    return last_question_;
+}
+
+void GcClients::check_stuck() {
+    while (!questions_.empty() && world_.now() - questions_.begin()->second.since > kAnswerMax) {
+        const Question oldest = questions_.extract(questions_.begin()).mapped();
+        if (!alive(oldest.node, oldest.life)) continue;
+        world_.broken("node " + std::to_string(oldest.node) + " does not answer a client of its registry");
+    }
 }
 
 // --- pushes and deletes ----------------------------------------------------------------------------
@@ -201,7 +219,10 @@ void GcClients::read(std::size_t node, std::size_t image, std::function<void(boo
         ask(node, blob, {}, [this, node, at, judge, done](unsigned found, const std::string&) {
             if (!judge(layers_[at].digest, found)) return;
             nodes_[node]->core().downloads().acquire(layers_[at].digest, layers_[at].bytes.size(), false, std::nullopt,
-                                                     [done](const fastreg::Status& here) { done(here.has_value()); });
+                                                     [this, done, question = asked(node)](const fastreg::Status& here) {
+                                                         questions_.erase(question);
+                                                         done(here.has_value());
+                                                     });
         });
     });
 }
@@ -216,7 +237,6 @@ void GcClients::read_everything(std::function<void(bool)> done) {
     for (std::size_t image = 0; image < images_.size(); ++image) {
         if (!images_[image].promised) continue;
         for (std::size_t node = 0; node < nodes_.size(); ++node) {
-            if (nodes_.size() > 4 && !world_.rng.chance(3.0 / static_cast<double>(nodes_.size()))) continue;
             ++reads_left_;
             read(node, image, one_less);
         }

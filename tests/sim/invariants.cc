@@ -107,6 +107,7 @@ void Invariants::check_step() {
         for (const auto& node : nodes_) check_node(*node);
     }
     clients_.check_stuck();
+    gc_clients_.check_stuck();
 }
 
 void Invariants::check_node(SimNode& node) {
