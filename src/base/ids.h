@@ -48,8 +48,12 @@ struct NodeId {
 /// Grows on every start of a node; what an older epoch said is void.
 using BootEpoch = std::uint64_t;
 
-/// Pairs an answer with its question on one link. 0 means "none".
+/// Pairs an answer with its question. 0 means "none".
 using RequestId = std::uint64_t;
+
+/// Where a node begins to count its questions. Answers go to a node by whatever link there is, so one to its life
+/// before may reach this one, and must match nothing. Below 2^48.
+[[nodiscard]] constexpr RequestId first_request(BootEpoch epoch) { return (epoch & 0xffff) << 32U; }
 
 /// Position of a chunk in its blob's grid, from 0.
 using ChunkIndex = std::uint32_t;

@@ -11,7 +11,7 @@ namespace fastreg::directory {
 
 struct Directory::Parts {
     Parts(NodeId self, BootEpoch epoch, Options options, Rng rng)
-        : mesh{self, epoch, options, rng, {}, 0},
+        : mesh{self, epoch, options, rng, {}, first_request(epoch)},
           keeper(mesh),
           announcer(mesh, keeper),
           asker(mesh, keeper),

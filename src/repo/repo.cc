@@ -31,7 +31,7 @@ Status check_not_behind(std::uint64_t own_ms, std::uint64_t writers_ms) {
 
 struct Repo::Parts {
     Parts(NodeId self, BootEpoch epoch, Options options, Rng rng)
-        : mesh{self, options, rng, {}, {}, 0, 0, epoch > 1},
+        : mesh{self, options, rng, {}, {}, 0, first_request(epoch), epoch > 1},
           sync(mesh, replica),
           writer(mesh, replica, sync),
           reader(mesh, replica, sync) {}

@@ -549,6 +549,29 @@ TEST_CASE("an owner hears of a holder's death after the first words of its next 
     CHECK(net.at(1).core->named(net.now, blob(1)).size() == 1);
 }
 
+TEST_CASE("a late answer to a holder's life before is not taken for one to this life") {
+    // Seed 15807: both questions had the number 5, and the one of this life was not asked again.
+    Net net(1);
+    net.start(0);
+    net.start(1);
+    net.run_for(1s);
+    net.recorded = node_id(0);
+    for (std::uint64_t n = 1; n <= 10; ++n) {
+        net.have(0, blob(n), HolderKind::home);
+        net.run_for(1s);
+    }
+    net.kill(0);
+    net.start(0);
+    net.run_for(1s);
+    net.silent.insert(node_id(1));
+    net.have(0, blob(11), HolderKind::home);
+    net.run_for(50ms);
+    net.replay();
+    net.silent.clear();
+    net.run_for(10s);
+    CHECK(net.at(1).core->named(net.now, blob(11)).size() == 1);
+}
+
 TEST_CASE("a comparison and what followed it come a second time, behind later words") {
     // Seed 3389: the owner went back to that number, forgot the shard as it was told, and the holder never knew.
     Net net(1);

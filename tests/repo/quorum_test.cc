@@ -325,6 +325,29 @@ TEST_CASE("a node that gives a stamp again after its restart is told so, and its
     for (std::uint64_t n = 0; n < 5; ++n) CHECK(net.value(n, "app", "t/v") == "second");
 }
 
+TEST_CASE("late answers to a node's life before acknowledge no write of this one") {
+    // Owners that stood still over its restart answer what they find in their sockets, by the new link.
+    Net net(7);
+    for (std::uint64_t n = 0; n < 5; ++n) net.start(n);
+    net.run_for(1s);
+    const auto writer = outsider(net, "app");
+    net.recorded = node_id(writer);
+    for (const int writes : {30, 15}) {
+        net.kill(writer);
+        net.start(writer);
+        net.run_for(1s);
+        for (int i = 0; i < writes; ++i) REQUIRE(net.put(writer, "app", {set("t/v", "first")}).has_value());
+    }
+    for (std::uint64_t n = 0; n < 5; ++n) {
+        if (n != writer) net.silent.insert(node_id(n));
+    }
+    const auto write = net.begin_put(writer, "app", {set("t/v", "second")});
+    net.replay();
+    net.run_for(20s);
+    REQUIRE(net.at(writer).puts.contains(write));
+    CHECK_FALSE(net.at(writer).puts.at(write).has_value());
+}
+
 TEST_CASE("a clock far ahead is refused, both clocks named") {
     // One such row could not be overwritten by anybody for as long as the clock is ahead.
     Net net(8);

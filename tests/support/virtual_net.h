@@ -51,6 +51,7 @@ class VirtualNet {
     std::set<NodeId> stands;  // a process that was stopped: nothing reaches it, and no timer of it runs
     double loss = 0;  // of a frame; the sender learns of it as a broken link
     std::uint64_t frames = 0;
+    std::optional<NodeId> recorded;  // frames to this node are kept for replay()
 
     Node& at(std::uint64_t n) { return nodes.at(node_id(n)); }
 
@@ -72,6 +73,13 @@ class VirtualNet {
     }
     void inform(const NodeId& who, const Member& member) {
         act(who, [&](Node& node, Outbox& out) { node.core->on_member(now, member, out); });
+    }
+    /// What was recorded comes once more, now. Ends the recording.
+    void replay() {
+        const NodeId to = *std::exchange(recorded, std::nullopt);
+        for (const auto& sent : std::exchange(record_, {})) {
+            act(to, [&](Node& node, Outbox& out) { on_frame(node, sent.first, sent.second, out); });
+        }
     }
     void run_for(Duration span) {
         const auto end = now + span;
@@ -118,6 +126,7 @@ class VirtualNet {
         REQUIRE(to != from);
         REQUIRE(frame.body.size() <= wire::kFrameBodyMax);
         ++frames;
+        if (recorded == to) record_.emplace_back(from, frame);
         const auto target = nodes.find(to);
         const bool lost = target == nodes.end() || !target->second.up || cut.contains({from, to}) ||
                           (loss > 0 && rng.chance(loss));
@@ -172,6 +181,7 @@ class VirtualNet {
     };
     std::multimap<Instant, Due> queue_;
     std::map<std::pair<NodeId, NodeId>, Instant> last_;
+    std::vector<std::pair<NodeId, wire::Frame>> record_;  // with their senders
 };
 
 }  // namespace fastreg::test

@@ -50,7 +50,7 @@ Gc::Gc(Parts& parts, Busy busy, Lost lost, Gone gone, Ready ready)
       ready_(std::move(ready)),
       ledger_(parts.options.gc_grace),
       next_look_(parts.now() + interval()),
-      next_request_((parts.epoch & 0xffff) << 32U) {}
+      next_request_(first_request(parts.epoch)) {}
 
 Duration Gc::interval() const {
     return std::clamp(ledger_.grace() / kLooksPerGrace, kIntervalMin, kIntervalMax);

@@ -22,7 +22,8 @@ class Touches {
     using Holders = std::function<void(std::vector<directory::Holder>)>;
     using LookUp = std::function<void(const Digest&, Holders)>;
 
-    Touches(Parts& parts, LookUp look_up) : parts_(parts), look_up_(std::move(look_up)) {}
+    Touches(Parts& parts, LookUp look_up)
+        : parts_(parts), look_up_(std::move(look_up)), last_(kTouchBit | first_request(parts.epoch)) {}
 
     /// Whether a HomeRequest of that number, of any node, is a touch and no question for a copy.
     [[nodiscard]] static bool is_touch(RequestId request) { return (request & kTouchBit) != 0; }
@@ -59,7 +60,7 @@ class Touches {
     LookUp look_up_;
     Open open_;
     std::deque<std::pair<Instant, RequestId>> again_;  // when the directory is asked once more
-    RequestId last_ = kTouchBit;
+    RequestId last_;
 };
 
 }  // namespace fastreg::node

@@ -129,8 +129,6 @@ class Homes {
         std::vector<std::pair<Instant, Done>> waiters;
     };
 
-    /// An answer to an earlier run of this node is none to this one.
-    [[nodiscard]] static RequestId first_request(BootEpoch epoch) { return (epoch & 0xffff) << 32U; }
     void advance(const Digest& digest, Placing& placing);
     void ask(const Digest& digest, Placing& placing, const NodeId& node);
     /// Whether somebody was passed over.
