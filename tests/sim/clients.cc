@@ -118,9 +118,18 @@ bool Clients::alive(const Push& push) const {
     return nodes_[push.node]->life() == push.life && nodes_[push.node]->running();
 }
 
+bool Clients::pushing(std::size_t node) const {
+    return std::ranges::any_of(begun_, [&](const auto& begun) {
+        const PushPtr push = begun.lock();
+        return push && push->node == node && alive(*push);
+    });
+}
+
 void Clients::push_image(std::size_t node) {
+    if (nodes_[node]->core().handoff().begun()) return;
     world_.count("client.push");
     auto push = std::make_shared<Push>();
+    begun_.push_back(push);
     push->node = node;
     push->life = nodes_[node]->life();
     push->repo = "team/app" + std::to_string(world_.rng.below(kRepositories));
@@ -141,6 +150,7 @@ void Clients::push_image(std::size_t node) {
 void Clients::rush(std::size_t node) {
     world_.count("client.rush");
     auto push = std::make_shared<Push>();
+    begun_.push_back(push);
     push->node = node;
     push->life = nodes_[node]->life();
     push->rush = true;

@@ -43,7 +43,10 @@ class Clients {
     void push_nothing() { pushes_ = false; }
     /// Something a client may do, at a node that runs.
     void act();
+    /// Not to a node that hands off, whose registry would refuse it.
     void push_image(std::size_t node);
+    /// Whether the node has a push in hand.
+    [[nodiscard]] bool pushing(std::size_t node) const;
     /// Pushes one blob of 24 chunks, and has up to six others pull it while this node alone holds it.
     void rush(std::size_t node);
     void set_tag(std::size_t node, const std::string& repo, const std::string& tag, bool remove);
@@ -113,6 +116,7 @@ class Clients {
     void promised();
 
     std::map<std::uint64_t, Question> questions_;
+    std::vector<std::weak_ptr<Push>> begun_;  // a push lives until its last answer
     std::function<void()> on_promise_;
     bool pushes_ = true;
     bool old_answers_ = false;

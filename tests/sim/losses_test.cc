@@ -2,6 +2,7 @@
 #include <doctest/doctest.h>
 
 #include "tests/sim/losses_story.h"
+#include "tests/sim/service_client.h"
 #include "tests/sim/small_mesh.h"
 #include "tests/sim/striker.h"
 #include "tests/support/seeds.h"
@@ -270,6 +271,29 @@ TEST_CASE("a node leaves while another one restarts: it waits, and both others h
     REQUIRE(handoff.done());
     CHECK(mesh.homes() == std::vector<std::size_t>{1, 2});
     CHECK(mesh.nodes[restarts]->core().repo().holds(kStoryRepo, repo::tag_key("v1")));
+    CHECK_FALSE(mesh.world.failure());
+}
+
+TEST_CASE("a node that hands off finishes the push that it has in hand, and takes no other") {
+    // With one copy of everything, what it took after it was done would leave with it (seed 20027).
+    SmallMesh mesh(1, 3, 1);
+    REQUIRE(mesh.start_all());
+    SimNode& leaver = *mesh.nodes[0];
+    leaver.executor().set_slow(true);
+    mesh.clients.push_image(0);
+    REQUIRE(leaver.hand_off([&] { return mesh.clients.pushing(0); }));
+    for (int step = 0; step < 60'000 && !leaver.core().handoff().done(); ++step) mesh.world.run_for(1ms);
+    REQUIRE(leaver.core().handoff().done());
+    CHECK(mesh.counts["push.ok"] == 1);
+    registry::StartUpload upload;
+    upload.name.repository = kStoryRepo;
+    unsigned refused = 0;
+    ask_service(mesh.world, leaver, upload, {}, [&](unsigned status, const std::string&) { refused = status; });
+    mesh.world.run_for(1ms);
+    CHECK(refused == 503);
+    leaver.leave([] {});
+    mesh.world.run_for(5s);
+    CHECK(mesh.pull_all(1));
     CHECK_FALSE(mesh.world.failure());
 }
 

@@ -97,6 +97,13 @@ void SimNode::stop(std::function<void()> then) {
     close(std::move(then));
 }
 
+bool SimNode::hand_off(std::function<bool()> pushing) {
+    const auto busy = [this, pushing = std::move(pushing)] { return service_->changes_in_hand() > 0 || pushing(); };
+    if (!core_->hand_off(busy)) return false;
+    service_->set_draining("handing off");
+    return true;
+}
+
 void SimNode::leave(std::function<void()> then) {
     core_->leave();
     close(std::move(then));

@@ -29,6 +29,8 @@ class SimNode {
     bool start(const std::vector<Endpoint>& seeds);
     /// SIGTERM: says so, waits until it was said, closes the store. `then` runs when the process is gone.
     void stop(std::function<void()> then);
+    /// `fastreg drain`: takes no more pushes, and is not done while one is in hand or `pushing` says so.
+    [[nodiscard]] bool hand_off(std::function<bool()> pushing);
     /// `fastreg leave`, after what it kept was handed off.
     void leave(std::function<void()> then);
     /// kill -9: memory is gone, what was written to files is there.

@@ -138,7 +138,8 @@ void Striker::strike(Fault fault) {
         case Fault::leave:
             leaver_ = i;
             stage_.handed_off = true;
-            if (node.core().hand_off()) leave_when_handed_off(i, node.life(), world_.now() + 30s);
+            if (!node.hand_off([&clients = clients_, i] { return clients.pushing(i); })) break;
+            leave_when_handed_off(i, node.life(), world_.now() + 30s);
             break;
         case Fault::pause:
             world_.stands_until[i] = world_.now() + span;
