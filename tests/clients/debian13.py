@@ -1,5 +1,6 @@
 """The Docker of Debian 13, in a root file system of its own: it keeps images in containerd's store and builds with
 BuildKit, which the one of Debian 12 does not."""
+import fcntl
 import os
 import shutil
 import sys
@@ -28,11 +29,17 @@ exec chroot "$0" "$@"
 
 
 def debian():
-    """Made in half a minute to two, and kept for later runs."""
-    if os.path.isdir(DEBIAN) and time.time() - os.path.getmtime(DEBIAN) < BASE_DAYS * 86400:
-        return DEBIAN
-    work = f"{DEBIAN}.{os.getpid()}"
+    """Made in half a minute to two by the first test that wants it, and kept for later runs."""
     os.makedirs(os.path.dirname(DEBIAN), exist_ok=True)
+    with open(f"{DEBIAN}.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not os.path.isdir(DEBIAN) or time.time() - os.path.getmtime(DEBIAN) >= BASE_DAYS * 86400:
+            make_debian()
+    return DEBIAN
+
+
+def make_debian():
+    work = f"{DEBIAN}.{os.getpid()}"
     try:
         debootstrap("trixie", work, *PACKAGES)
         os.utime(work)
@@ -40,7 +47,6 @@ def debian():
         os.rename(work, DEBIAN)
     finally:
         shutil.rmtree(work, ignore_errors=True)
-    return DEBIAN
 
 
 def newer_dockerd(mesh, **settings):

@@ -164,7 +164,7 @@ def integration(runner, tally):
 def clients(runner, tally):
     build(runner, "release")
     python_tests(runner, tally, "clients", {"FASTREG": f"{tree.ROOT}/build/release/fastreg",
-                                            **({"FR_FULL": "1"} if FULL else {})})
+                                            **({"FR_FULL": "1"} if FULL else {})}, at_once=2)
 
 
 def containers(runner, tally):
