@@ -39,9 +39,12 @@ def load():
     return round(os.getloadavg()[0], 2)
 
 
-def arguments(about, rounds=9, **numbers):
-    """--rounds and --full, the same for every benchmark, and a flag for each of `numbers`, which are the defaults."""
+def arguments(about, rounds=9, parts=(), **numbers):
+    """--rounds and --full, the same for every benchmark, a flag for each of `numbers`, which are the defaults, and
+    --parts for one that has some."""
     parser = argparse.ArgumentParser(description=about, formatter_class=argparse.RawDescriptionHelpFormatter)
+    if parts:
+        parser.add_argument("--parts", nargs="+", choices=parts, default=parts)
     for name, default in {"rounds": rounds, **numbers}.items():
         parser.add_argument(f"--{name}", type=int, default=default)
     parser.add_argument("--full", action="store_true", help="the full sizes of the target, where they take minutes")
@@ -131,12 +134,13 @@ def commit_of(path, binary=None):
 
 
 class Report:
-    """The figures of one benchmark; finish() prints them and writes bench/results/NAME.json."""
+    """The figures of one benchmark; finish() prints them and writes bench/results/NAME.json, or NAME.PART.json."""
 
-    def __init__(self, target, title, about):
-        self.name = os.path.basename(sys.argv[0])
+    def __init__(self, target, title, about, part=None):
+        script = os.path.basename(sys.argv[0])
+        self.name = f"{script}.{part}" if part else script
         self.body = {"name": self.name, "target": target, "title": title, "about": " ".join(about.split()),
-                     "command": " ".join(["bench/" + self.name, *sys.argv[1:]]),
+                     "command": " ".join(["bench/" + script, *sys.argv[1:]]),
                      "commit": os.environ.get("BENCH_COMMIT") or commit_of(os.path.dirname(FASTREG), FASTREG), "bench_commit": commit_of(ROOT),
                      "when": time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime()), "machine": machine(),
                      "load": [], "figures": [], "runs": {}, "units": {}, "notes": []}
