@@ -199,7 +199,7 @@ class Swarm:
             with open(path, "w") as f:
                 f.writelines(f'url = "{node.url}{url}"\noutput = "/dev/null"\n' for url in urls)
             with rig.inside(node.ns):
-                curls.append(subprocess.Popen(["curl", "-sS", "-f", "-Z", "--parallel-max", "20", "-K", path],
+                curls.append(subprocess.Popen(["curl", "--no-progress-meter", "-fZ", "--parallel-max", "20", "-K", path],
                                               stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL))
         if codes := {curl.wait(1800) for curl in curls} - {0}:
             raise RuntimeError(f"curl ended with {codes}")
