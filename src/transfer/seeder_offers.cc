@@ -264,8 +264,9 @@ void Seeder::close_offers(Seed& seed, const NodeId& to, std::optional<ChunkIndex
 }
 
 void Seeder::on_deadline(Instant now, Outbox& out) {
-    for (auto& [digest, seed] : seeds_) {
-        if (!seed.offering) continue;
+    const std::set<Digest> offering = context_.offering;  // pump() may end one
+    for (const Digest& digest : offering) {
+        Seed& seed = seeds_.at(digest);
         std::vector<OpenOffer> lapsed;
         for (const OpenOffer& offer : seed.open) {
             if (now >= lapses(seed, offer)) lapsed.push_back(offer);
@@ -282,10 +283,11 @@ void Seeder::on_deadline(Instant now, Outbox& out) {
     }
 }
 
+/// Asked after every event of the node: it must not walk the seeds that rest, of which a node soon has kSeedsMax.
 Instant Seeder::next_deadline() const {
     Instant next = Instant::never();
-    for (const auto& [digest, seed] : seeds_) {
-        if (!seed.offering) continue;
+    for (const Digest& digest : context_.offering) {
+        const Seed& seed = seeds_.at(digest);
         for (const OpenOffer& offer : seed.open) next = std::min(next, lapses(seed, offer));
         if (seed.open.empty()) next = std::min(next, seed.look_again);
     }
