@@ -9,53 +9,41 @@ namespace fastreg::test {
 
 namespace {
 
-void apply(Bytes& content,
-           const MemoryInode::Write& write,
-           std::uint64_t skip,
-           std::uint64_t length) {
-    if (write.is_resize) {
-        content.resize(write.at);
-        return;
-    }
-    const std::uint64_t begin = write.at + skip;
-    if (content.size() < begin + length) content.resize(begin + length);
-    std::copy_n(write.data.begin() + static_cast<std::ptrdiff_t>(skip), length,
-                content.begin() + static_cast<std::ptrdiff_t>(begin));
+void apply(MemoryContent& content, const MemoryInode::Write& write, std::uint64_t skip, std::uint64_t length) {
+    write.is_resize ? content.resize(write.at) : content.write(write.data.part(skip, length), write.at + skip);
 }
+
+std::uint64_t pages_of(std::uint64_t size) { return (size + MemoryDisk::kPage - 1) / MemoryDisk::kPage; }
 
 }  // namespace
 
-MemoryInode::~MemoryInode() {
-    if (used_pages) *used_pages -= pages.size();
-}
+MemoryInode::~MemoryInode() { free_pages_from(0); }
 
 void MemoryInode::write(ByteView data, std::uint64_t offset) {
     if (data.empty()) return;
-    pending.push_back({false, offset, Bytes(data.begin(), data.end())});
+    pending.push_back({false, offset, MemoryContent::Piece::copy_of(data)});
     apply(cached, pending.back(), 0, data.size());
 }
 
 void MemoryInode::resize(std::uint64_t size) {
     cached.resize(size);
-    const auto first_gone =
-        pages.lower_bound((size + MemoryDisk::kPage - 1) / MemoryDisk::kPage);
-    *used_pages -= static_cast<std::uint64_t>(std::distance(first_gone, pages.end()));
-    pages.erase(first_gone, pages.end());
+    free_pages_from(pages_of(size));
     pending.push_back({true, size, {}});
 }
 
 void MemoryInode::sync() {
-    for (const auto& write : pending) apply(durable, write, 0, write.data.size());
+    for (const auto& write : pending) apply(durable, write, 0, write.data.bytes.size());
     pending.clear();
 }
 
 void MemoryInode::recount() {
-    *used_pages -= pages.size();
-    pages.clear();
-    for (std::uint64_t page = 0; page * MemoryDisk::kPage < cached.size(); ++page) {
-        pages.insert(page);
-    }
+    free_pages_from(0);
+    pages.assign(pages_of(cached.size()), true);
     *used_pages += pages.size();
+}
+
+void MemoryInode::free_pages_from(std::uint64_t page) {
+    for (; pages.size() > page; pages.pop_back()) *used_pages -= pages.back() ? 1 : 0;
 }
 
 void NameChange::make_durable() const {
@@ -81,18 +69,18 @@ InodePtr MemoryDisk::make_file() const {
 }
 
 InodePtr MemoryDisk::find(const std::string& path) const {
-    InodePtr at = root;
+    const InodePtr* at = &root;
     for (std::size_t begin = 0; begin < path.size();) {
         const auto end = std::min(path.find('/', begin), path.size());
         if (end > begin) {
-            if (!at->is_directory) return nullptr;
-            const auto it = at->cached_names.find(path.substr(begin, end - begin));
-            if (it == at->cached_names.end()) return nullptr;
-            at = it->second;
+            const auto& names = (*at)->cached_names;  // a file has none
+            const auto it = names.find(std::string_view(path).substr(begin, end - begin));
+            if (it == names.end()) return nullptr;
+            at = &it->second;
         }
         begin = end + 1;
     }
-    return at;
+    return *at;
 }
 
 void MemoryDisk::change(NameChange change) {
@@ -113,9 +101,10 @@ std::uint64_t MemoryDisk::allocate(MemoryInode& file, std::uint64_t offset, std:
     std::uint64_t fits = 0;
     while (fits < length) {
         const auto page = (offset + fits) / kPage;
-        if (!file.pages.contains(page)) {
+        if (page >= file.pages.size()) file.pages.resize(page + 1);
+        if (!file.pages[page]) {
             if (*used_pages >= capacity / kPage) break;
-            file.pages.insert(page);
+            file.pages[page] = true;
             ++*used_pages;
         }
         fits = std::min(length, (page + 1) * kPage - offset);
@@ -145,7 +134,7 @@ void MemoryDisk::settle(MemoryInode& inode, const KeepWrite& keep_write) {
             if (keep_write(1).second > 0) apply(inode.durable, write, 0, 0);
             continue;
         }
-        const auto [skip, length] = keep_write(write.data.size());
+        const auto [skip, length] = keep_write(write.data.bytes.size());
         if (length > 0) apply(inode.durable, write, skip, length);
     }
     inode.pending.clear();

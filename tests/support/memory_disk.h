@@ -13,6 +13,7 @@
 
 #include "base/bytes.h"
 #include "base/result.h"
+#include "tests/support/memory_content.h"
 #include "tests/support/memory_faults.h"
 
 namespace fastreg::test {
@@ -23,17 +24,17 @@ struct MemoryInode {
     struct Write {
         bool is_resize = false;
         std::uint64_t at = 0;
-        Bytes data;
+        MemoryContent::Piece data;
     };
 
     bool is_directory = false;
     // A file.
-    Bytes cached, durable;
+    MemoryContent cached, durable;
     std::vector<Write> pending;
-    std::set<std::uint64_t> pages;  // allocated, of the cached content
+    std::vector<bool> pages;  // allocated, of the cached content
     std::shared_ptr<std::uint64_t> used_pages;
     // A directory.
-    std::map<std::string, std::shared_ptr<MemoryInode>> cached_names, durable_names;
+    std::map<std::string, std::shared_ptr<MemoryInode>, std::less<>> cached_names, durable_names;
 
     MemoryInode() = default;
     MemoryInode(const MemoryInode&) = delete;
@@ -45,6 +46,7 @@ struct MemoryInode {
     void sync();
     /// The pages of a content that was exchanged.
     void recount();
+    void free_pages_from(std::uint64_t page);
 };
 using InodePtr = std::shared_ptr<MemoryInode>;
 

@@ -22,11 +22,7 @@ Result<std::size_t> MemoryFile::pread(std::span<std::byte> into, std::uint64_t o
         return error(code, "read");
     }
     if (const int code = disk_->faults.read_of.on(path_); code != 0) return error(code, "read");
-    const auto& content = inode_->cached;
-    if (offset >= content.size()) return std::size_t{0};
-    const auto length = std::min<std::uint64_t>(into.size(), content.size() - offset);
-    std::copy_n(content.begin() + static_cast<std::ptrdiff_t>(offset), length, into.begin());
-    return static_cast<std::size_t>(length);
+    return inode_->cached.read(into, offset);
 }
 
 Status MemoryFile::pwrite(ByteView data, std::uint64_t offset) {

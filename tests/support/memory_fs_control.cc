@@ -106,8 +106,8 @@ bool MemoryFs::flip_bit(const std::string& path, std::uint64_t offset, unsigned 
     const auto inode = disk_->find(path);
     if (!inode || inode->is_directory || offset >= inode->cached.size()) return false;
     const auto mask = static_cast<std::byte>(1U << (bit % 8));
-    inode->cached[offset] ^= mask;
-    if (offset < inode->durable.size()) inode->durable[offset] ^= mask;
+    inode->cached.flip(offset, mask);
+    if (offset < inode->durable.size()) inode->durable.flip(offset, mask);
     return true;
 }
 
@@ -148,7 +148,10 @@ std::vector<std::string> MemoryFs::files() const {
 Bytes MemoryFs::contents(const std::string& path) const {
     const std::lock_guard lock(disk_->mutex);
     const auto inode = disk_->find(path);
-    return inode && !inode->is_directory ? inode->cached : Bytes{};
+    if (!inode) return {};
+    Bytes all(inode->cached.size());
+    inode->cached.read(all, 0);
+    return all;
 }
 
 std::optional<std::uint64_t> MemoryFs::size_of(const std::string& path) const {
