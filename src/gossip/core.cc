@@ -392,16 +392,15 @@ std::optional<std::string> Gossip::Core::broken_invariant() const {
     if (prober_.ring.size() != table_.reachable().size()) return "the probe ring misses somebody";
     if (prober_.forwards.size() > options_.forwards_max) return "too many probes for others";
     if (expiry_.size() > 2 * options_.members_max + kExpiriesSpare) return "more expiries than members can have";
-    for (const Member& m : table_.members()) {
-        if (m.id == table_.self().id) continue;
-        if (suspicions_.has(m.id) != (m.state == MemberState::suspect)) {
-            return "a suspect without a clock, or a clock without a suspect";
-        }
-        const std::pair item(expiry_of(m, m.state_since), m.id);
-        if (item.first != Instant::never() && std::find(expiry_.begin(), expiry_.end(), item) == expiry_.end()) {
-            return "a member that never expires";
-        }
+    if (table_.any([this](const Member& m) { return suspicions_.has(m.id) != (m.state == MemberState::suspect); })) {
+        return "a suspect without a clock, or a clock without a suspect";
     }
+    const auto never_expires = [this](const Member& m) {
+        if (m.reachable() || m.id == table_.self().id) return false;
+        const std::pair item(expiry_of(m, table_.since(m.id)), m.id);
+        return item.first != Instant::never() && std::ranges::find(expiry_, item) == expiry_.end();
+    };
+    if (table_.any(never_expires)) return "a member that never expires";
     if (!broadcasts_.empty() && started_ && gossip_at_ == Instant::never()) {
         return "news that nobody will tell";
     }

@@ -72,10 +72,8 @@ Instant Table::since(NodeId id) const {
 }
 
 bool Table::any(const std::function<bool(const Member&)>& is) const {
-    for (std::size_t index = 0; index < wire::kSyncBucketCount; ++index) {
-        for (const Records::Number number : records_->bucket(static_cast<std::uint8_t>(index))) {
-            if (knows(number) && is(at(number))) return true;
-        }
+    for (Records::Number number = 0; number < entries_.size(); ++number) {
+        if (knows(number) && is(at(number))) return true;
     }
     return false;
 }

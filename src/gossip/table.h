@@ -61,7 +61,7 @@ class Table {
     [[nodiscard]] Instant since(NodeId id) const;
     /// All, self included, in the order of their ids, with `state_since`.
     [[nodiscard]] std::vector<Member> members() const;
-    /// Whether `is` says so of one of them; without copies, and without `state_since`.
+    /// Whether `is` says so of one of them, asked in any order; without copies, and without `state_since`.
     [[nodiscard]] bool any(const std::function<bool(const Member&)>& is) const;
     [[nodiscard]] std::size_t size() const { return size_; }
     /// Adds or replaces; self may change all but its id.
