@@ -46,17 +46,20 @@ struct Clients::Push {
 };
 
 struct Clients::Pull {
-    std::uint64_t id = 0;
+    Questions::Id id = 0;
     std::size_t node = 0;
     std::uint64_t life = 0;
     std::size_t blob = 0;
     std::uint64_t at = 0;
     std::uint64_t end = 0;
-    Instant since;
     std::function<void(bool)> done;
     node::StreamId stream = 0;
     std::function<void()> refused = {};
 };
+
+Clients::Clients(World& world, Nodes& nodes, std::uint64_t blob_max, std::size_t replicas)
+    : world_(world), nodes_(nodes), blob_max_(blob_max), replicas_(replicas), pulls_(world, kPullMax),
+      rows_(world, kRowsMax) {}
 
 void Clients::act() {
     const std::size_t node = world_.rng.below(nodes_.size());
@@ -101,11 +104,12 @@ void Clients::act() {
 std::size_t Clients::make_blob(std::uint64_t size) {
     Rng rng = world_.rng.fork();
     BlobTruth truth;
-    truth.bytes.resize(size);
+    truth.bytes.resize(size + 7);
     for (std::size_t i = 0; i < size; i += 8) {
         const std::uint64_t word = rng.next();
-        std::memcpy(&truth.bytes[i], &word, std::min<std::size_t>(8, size - i));
+        std::memcpy(&truth.bytes[i], &word, 8);
     }
+    truth.bytes.resize(size);
     truth.digest = digest_of(world_.rng.chance(0.1) ? HashAlg::sha512 : HashAlg::sha256, truth.bytes);
     for (std::size_t i = 0; i < blobs_.size(); ++i) {
         if (blobs_[i].digest == truth.digest) return i;  // the empty blob
@@ -267,7 +271,7 @@ void Clients::write_names(const PushPtr& push) {
     const std::size_t at = begin_write(push->repo, push->tag, manifest.digest);
     const auto question = asked(push->node);
     nodes_[push->node]->core().write_rows(push->repo, std::move(changes), [=, this](const Status& status) {
-        ended(question);
+        rows_.answer(question);
         if (!status) return world_.count("push.rows_refused");
         world_.count("push.ok");
         world_.note("node " + std::to_string(push->node) + " pushed " + push->repo + ":" + push->tag + " = " +
@@ -301,7 +305,7 @@ void Clients::set_tag(std::size_t node, const std::string& repo, const std::stri
     const std::size_t at = begin_write(repo, tag, value);
     nodes_[node]->core().write_rows(repo, std::move(changes),
                                     [this, repo, tag, at, value, node, question = asked(node)](const Status& status) {
-                                        ended(question);
+                                        rows_.answer(question);
                                         world_.count(status ? "tag.ok" : "tag.refused");
                                         if (status) {
                                             keys_[{repo, tag}][at].end = world_.now();
@@ -321,7 +325,7 @@ void Clients::read_tag(std::size_t node, const std::string& repo, const std::str
         repo, repo::Query::tag(repo::tag_key(tag)),
         [this, repo, tag, node, start = world_.now(), question = asked(node), done = std::move(done)](
             const Result<std::vector<repo::Row>>& rows, bool) {
-            ended(question);
+            rows_.answer(question);
             if (!rows) {
                 world_.count("read.refused");
                 return done(tl::unexpected<Error>(rows.error()));
@@ -381,7 +385,7 @@ void Clients::list_tags(std::size_t node, const std::string& repo) {
         repo, repo::Query::prefix(std::string(repo::kTagPrefix), {}, 100),
         [this, repo, node, start = world_.now(), question = asked(node)](
             const Result<std::vector<repo::Row>>& rows, bool more) {
-            ended(question);
+            rows_.answer(question);
             if (!rows) return;
             std::string owners;
             for (const NodeId& owner : nodes_[node]->core().repo().owners(repo)) owners += " " + owner.brief();
@@ -409,8 +413,8 @@ void Clients::pull(std::size_t node, std::size_t blob, std::uint64_t begin, std:
                    std::function<void(bool)> done) {
     const BlobTruth& truth = blobs_[blob];
     auto pull = std::make_shared<Pull>();
-    *pull = {next_++, node, nodes_[node]->life(), blob, begin, end, world_.now(), std::move(done)};
-    pulls_.emplace(pull->id, pull);
+    const Questions::Id id = pulls_.ask(*nodes_[node], truth.digest.brief());
+    *pull = {id, node, nodes_[node]->life(), blob, begin, end, std::move(done)};
     if (watch_pull) pull->refused = watch_pull(node, truth);
     node::Core& core = nodes_[node]->core();
     const auto info = core.store().find(truth.digest);
@@ -443,7 +447,7 @@ void Clients::take_later(const std::shared_ptr<Pull>& pull) {
         SimNode& at = *nodes_[pull->node];
         if (at.life() != pull->life) return;
         world_.touched = pull->node;
-        if (pulls_.contains(pull->id)) {
+        if (pulls_.is_open(pull->id)) {
             at.core().downloads().move_stream(pull->stream, pull->at);
         } else {
             at.core().downloads().close_stream(pull->stream);
@@ -457,10 +461,11 @@ bool Clients::compare(Pull& pull, store::File& file, std::uint64_t to) {
         world_.broken("a stream goes backwards or past its end");
         return false;
     }
-    Bytes bytes(to - pull.at);
-    const auto got = file.pread(bytes, pull.at);
-    if (!got || *got != bytes.size()) return false;  // a bad disk: the client's connection breaks
-    if (!bytes.empty() && std::memcmp(bytes.data(), truth.bytes.data() + pull.at, bytes.size()) != 0 &&
+    const ByteView right = ByteView(truth.bytes).subspan(pull.at, to - pull.at);
+    if (got_.size() < right.size()) got_.resize(right.size());
+    const auto got = file.pread(std::span(got_).first(right.size()), pull.at);
+    if (!got || *got != right.size()) return false;  // a bad disk: the client's connection breaks
+    if (!right.empty() && std::memcmp(got_.data(), right.data(), right.size()) != 0 &&
         spoiled != std::pair(pull.node, truth.digest)) {
         world_.broken("node " + std::to_string(pull.node) + " gave a client wrong bytes of " +
                       truth.digest.brief() + " behind " + std::to_string(pull.at));
@@ -471,7 +476,7 @@ bool Clients::compare(Pull& pull, store::File& file, std::uint64_t to) {
 
 void Clients::on_news(const std::shared_ptr<Pull>& pull, const node::StreamNews& news) {
     SimNode& at = *nodes_[pull->node];
-    if (at.life() != pull->life || !pulls_.contains(pull->id)) return;
+    if (at.life() != pull->life || !pulls_.is_open(pull->id)) return;
     const BlobTruth& truth = blobs_[pull->blob];
     if (news.failed) return end_pull(pull, false);
     if (!news.file) return world_.broken("a stream tells of bytes without a file");
@@ -499,15 +504,10 @@ void Clients::on_news(const std::shared_ptr<Pull>& pull, const node::StreamNews&
 }
 
 void Clients::end_pull(const std::shared_ptr<Pull>& pull, bool ok) {
-    if (pulls_.erase(pull->id) == 0) return;
+    if (!pulls_.answer(pull->id)) return;
     if (nodes_[pull->node]->life() != pull->life) return;
     if (!ok && pull->refused) pull->refused();
     pull->done(ok);
-}
-
-std::uint64_t Clients::asked(std::size_t node) {
-    questions_[next_] = {node, nodes_[node]->life(), world_.now()};
-    return next_++;
 }
 
 void Clients::promised() {
@@ -516,19 +516,8 @@ void Clients::promised() {
 }
 
 void Clients::check_stuck() {
-    const auto died = [this](std::size_t node, std::uint64_t life) { return nodes_[node]->life() != life; };
-    std::erase_if(questions_, [&](const auto& entry) { return died(entry.second.node, entry.second.life); });
-    std::erase_if(pulls_, [&](const auto& entry) { return died(entry.second->node, entry.second->life); });
-    for (const auto& [id, question] : questions_) {
-        if (world_.now() - question.since <= kRowsMax) continue;
-        world_.broken("node " + std::to_string(question.node) + " neither does nor refuses what rows it was asked for");
-    }
-    for (const auto& [id, pull] : pulls_) {
-        if (world_.now() - pull->since <= kPullMax) continue;
-        world_.broken("node " + std::to_string(pull->node) + " neither gives nor refuses " +
-                      blobs_[pull->blob].digest.brief() + " for " + std::to_string(millis_of(kPullMax) / 1000) +
-                      " s, at byte " + std::to_string(pull->at));
-    }
+    rows_.check();
+    pulls_.check();
 }
 
 }  // namespace fastreg::sim

@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "tests/sim/questions.h"
 #include "tests/sim/sim_node.h"
 
 namespace fastreg::sim {
@@ -36,8 +37,7 @@ struct WriteTruth {
 class Clients {
   public:
     /// `replicas`: copies that an acknowledged image has at least, if there were as many members.
-    Clients(World& world, Nodes& nodes, std::uint64_t blob_max, std::size_t replicas)
-        : world_(world), nodes_(nodes), blob_max_(blob_max), replicas_(replicas) {}
+    Clients(World& world, Nodes& nodes, std::uint64_t blob_max, std::size_t replicas);
 
     /// They tag, read and pull, and leave pushes to others.
     void push_nothing() { pushes_ = false; }
@@ -74,7 +74,7 @@ class Clients {
     [[nodiscard]] const std::map<std::pair<std::string, std::string>, std::vector<WriteTruth>>& keys() const {
         return keys_;
     }
-    [[nodiscard]] bool all_answered() const { return pulls_.empty() && questions_.empty(); }
+    [[nodiscard]] bool all_answered() const { return pulls_.all_answered() && rows_.all_answered(); }
 
   private:
     struct Push;
@@ -97,6 +97,8 @@ class Clients {
     void read_elsewhere(const std::string& repo, const std::string& tag);
     void check_read(const std::string& repo, const std::string& tag, Instant start,
                     const std::optional<Digest>& got);
+    [[nodiscard]] Questions::Id asked(std::size_t node) { return rows_.ask(*nodes_[node], "rows"); }
+    void promised();
 
     World& world_;
     Nodes& nodes_;
@@ -104,23 +106,13 @@ class Clients {
     std::size_t replicas_;
     std::deque<BlobTruth> blobs_;
     std::map<std::pair<std::string, std::string>, std::vector<WriteTruth>> keys_;
-    std::map<std::uint64_t, std::shared_ptr<Pull>> pulls_;
-    struct Question {
-        std::size_t node = 0;
-        std::uint64_t life = 0;
-        Instant since;
-    };
-    /// A write or a read of rows was begun; ended() when it was answered.
-    std::uint64_t asked(std::size_t node);
-    void ended(std::uint64_t question) { questions_.erase(question); }
-    void promised();
-
-    std::map<std::uint64_t, Question> questions_;
+    Bytes got_;  // room for what a client reads
+    Questions pulls_;
+    Questions rows_;  // writes and reads
     std::vector<std::weak_ptr<Push>> begun_;  // a push lives until its last answer
     std::function<void()> on_promise_;
     bool pushes_ = true;
     bool old_answers_ = false;
-    std::uint64_t next_ = 1;
 };
 
 }  // namespace fastreg::sim

@@ -21,7 +21,7 @@ struct GcClients::Push {
     bool alone = false;         // no delete of it was under way then
 };
 
-GcClients::GcClients(World& world, Nodes& nodes) : world_(world), nodes_(nodes) {
+GcClients::GcClients(World& world, Nodes& nodes) : world_(world), nodes_(nodes), questions_(world, kAnswerMax) {
     Rng rng = world.rng.fork();
     for (auto& layer : layers_) {
         layer.bytes.resize(1 + rng.below(3'000));
@@ -78,24 +78,12 @@ void GcClients::race() {
 }
 
 void GcClients::ask(std::size_t node, registry::Route route, std::string body, Status done) {
+    const auto question = questions_.ask(*nodes_[node], "what its registry was asked for");
     ask_service(world_, *nodes_[node], std::move(route), std::move(body),
-                [this, question = asked(node), done = std::move(done)](unsigned status, const std::string& warning) {
-                    questions_.erase(question);
+                [this, question, done = std::move(done)](unsigned status, const std::string& warning) {
+                    questions_.answer(question);
                     done(status, warning);
                 });
-}
-
-std::uint64_t GcClients::asked(std::size_t node) {
-    questions_[++last_question_] = {node, nodes_[node]->life(), world_.now()};
-    return last_question_;
-}
-
-void GcClients::check_stuck() {
-    while (!questions_.empty() && world_.now() - questions_.begin()->second.since > kAnswerMax) {
-        const Question oldest = questions_.extract(questions_.begin()).mapped();
-        if (!alive(oldest.node, oldest.life)) continue;
-        world_.broken("node " + std::to_string(oldest.node) + " does not answer a client of its registry");
-    }
 }
 
 // --- pushes and deletes ----------------------------------------------------------------------------
@@ -218,9 +206,10 @@ void GcClients::read(std::size_t node, std::size_t image, std::function<void(boo
         blob.digest = layers_[at].digest;
         ask(node, blob, {}, [this, node, at, judge, done](unsigned found, const std::string&) {
             if (!judge(layers_[at].digest, found)) return;
+            const auto question = questions_.ask(*nodes_[node], layers_[at].digest.brief());
             nodes_[node]->core().downloads().acquire(layers_[at].digest, layers_[at].bytes.size(), false, std::nullopt,
-                                                     [this, done, question = asked(node)](const fastreg::Status& here) {
-                                                         questions_.erase(question);
+                                                     [this, done, question](const fastreg::Status& here) {
+                                                         questions_.answer(question);
                                                          done(here.has_value());
                                                      });
         });

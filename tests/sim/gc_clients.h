@@ -5,7 +5,6 @@
 
 #include <array>
 #include <functional>
-#include <map>
 #include <memory>
 #include <string>
 #include <utility>
@@ -25,7 +24,7 @@ class GcClients {
     /// Every byte of every image that was promised is on some disk.
     void check();
     /// No request of a node that still runs has been open for too long.
-    void check_stuck();
+    void check_stuck() { questions_.check(); }
     /// Asks all nodes for all that was promised; false: ask again, something is not there yet.
     void read_everything(std::function<void(bool)> done);
     /// Lets a node look for garbage.
@@ -48,11 +47,6 @@ class GcClients {
         std::uint64_t deleting = 0;  // of those: not answered; one whose node died may still come to something
         bool promised = false;      // acknowledged with as many copies as wanted, and no delete began since
     };
-    struct Question {
-        std::size_t node = 0;
-        std::uint64_t life = 0;
-        Instant since;
-    };
     struct Push;
     using PushPtr = std::shared_ptr<Push>;
     using Status = ServiceTold;
@@ -66,14 +60,12 @@ class GcClients {
     void remove(std::size_t node, std::size_t image);
     void read(std::size_t node, std::size_t image, std::function<void(bool)> done);
     void ask(std::size_t node, registry::Route route, std::string body, Status done);
-    [[nodiscard]] std::uint64_t asked(std::size_t node);
 
     World& world_;
     Nodes& nodes_;
     std::array<Layer, 4> layers_;
     std::vector<Image> images_;
-    std::map<std::uint64_t, Question> questions_;  // open ones, the oldest first
-    std::uint64_t last_question_ = 0;
+    Questions questions_;
     std::size_t reads_left_ = 0;
     bool all_read_ = true;
     bool old_answers_ = false;

@@ -154,6 +154,7 @@ void Invariants::check_room(SimNode& node) {
 
 void Invariants::check_view(SimNode& node) {
     subjects_.resize(nodes_.size());
+    seen_.resize(nodes_.size());
     for (std::size_t i = 0; i < nodes_.size(); ++i) {
         Subject& subject = subjects_[i];
         if (subject.life == nodes_[i]->life()) continue;
@@ -163,7 +164,9 @@ void Invariants::check_view(SimNode& node) {
         if (subject.id.known()) by_id_[subject.id] = nodes_[i].get();
     }
     static_cast<void>(node.core().gossip().any_member([&](const Member& member) {
-        Seen& seen = seen_[{node.index(), member.id}];
+        Seen& seen = seen_[node.index()][member.id];
+        const bool same = seen.epoch == member.boot_epoch && seen.incarnation == member.incarnation;
+        if (same && seen.life == node.life() && seen.confirmed) return false;
         if (seen.life == node.life() &&
             (member.boot_epoch < seen.epoch ||
              (member.boot_epoch == seen.epoch && member.incarnation < seen.incarnation))) {
@@ -176,7 +179,8 @@ void Invariants::check_view(SimNode& node) {
         const auto subject = by_id_.find(member.id);
         if (subject == by_id_.end()) return false;
         const Member& self = subject->second->core().gossip().self();
-        if (member.boot_epoch == self.boot_epoch && member.incarnation > self.incarnation) {
+        seen.confirmed = member.boot_epoch == self.boot_epoch;
+        if (seen.confirmed && member.incarnation > self.incarnation) {
             world_.broken("node " + std::to_string(node.index()) + " sees " + member.name +
                           " in an incarnation it never had");
         }

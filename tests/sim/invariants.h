@@ -3,6 +3,7 @@
 #pragma once
 
 #include <map>
+#include <unordered_map>
 
 #include "tests/sim/clients.h"
 #include "tests/sim/gc_clients.h"
@@ -35,6 +36,7 @@ class Invariants {
         std::uint64_t life = 0;
         BootEpoch epoch = 0;
         std::uint64_t incarnation = 0;
+        bool confirmed = false;  // by the member itself, whose incarnation only grows
     };
     struct Subject {
         std::uint64_t life = ~std::uint64_t{0};
@@ -64,9 +66,9 @@ class Invariants {
     Clients& clients_;
     GcClients& gc_clients_;
     std::map<std::size_t, Stored> stored_;  // by number of the node, as of the last look
-    std::map<std::pair<std::size_t, NodeId>, Seen> seen_;
+    std::vector<std::unordered_map<NodeId, Seen>> seen_;  // by number of the node that saw it
     std::vector<Subject> subjects_;       // by number of the node, as of the last look
-    std::map<NodeId, SimNode*> by_id_;  // those that run
+    std::unordered_map<NodeId, SimNode*> by_id_;  // those that run
     std::set<std::size_t> bad_disks_;
     std::set<std::size_t> liars_;
     Instant calm_from_;

@@ -2,7 +2,6 @@
 #include "tests/sim/sim_net.h"
 
 #include <algorithm>
-#include <cstring>
 
 #include "base/block_pool.h"
 #include "base/chain.h"
@@ -20,13 +19,13 @@ constexpr Duration kTwinWithin = 3s;          // of a message that comes twice
 constexpr std::uint64_t kDeadlinesPerSecondMax = 5'000;
 constexpr std::uint64_t kFramesPerSecondMax = 10'000;  // of control; a busy node sends some hundreds
 
-Block chunk_block(ByteView bytes) {
-    if (bytes.empty()) return {};
-    static const auto pool = BlockPool::create(wire::kDataPieceMax, 64);
+/// Of `size` bytes that are still to be written; none for an empty chunk.
+Block chunk_block(std::size_t size) {
+    if (size == 0) return {};
+    static const auto pool = BlockPool::create(wire::kDataPieceMax, 4096);
     Block block = pool->try_take();
     if (!block) block = BlockPool::create(wire::kDataPieceMax, 1)->try_take();
-    std::memcpy(block.room().data(), bytes.data(), bytes.size());
-    block.set_filled(bytes.size());
+    block.set_filled(size);
     return block;
 }
 
@@ -457,7 +456,9 @@ void Network::send_piece(std::size_t from, Port::Key key) {
     const Digest digest = asked->second;
     if (serving.cancelled) return finish(false, wire::Busy{key.second, digest, {}});
     const std::uint64_t total = serving.order.length;
-    Bytes bytes(std::min<std::uint64_t>(total - serving.sent, wire::kDataPieceMax));
+    const std::uint64_t size = std::min<std::uint64_t>(total - serving.sent, wire::kDataPieceMax);
+    const auto piece = std::make_shared<Block>(chunk_block(size));
+    const std::span<std::byte> bytes = piece->filled();
     const auto got = serving.order.file->pread(bytes, serving.order.offset + serving.sent);
     if (!got || *got != bytes.size()) return finish(false, wire::NotHere{key.second, digest, false});
     if (host.lie == Lie::wrong_bytes && !bytes.empty()) {
@@ -469,7 +470,6 @@ void Network::send_piece(std::size_t from, Port::Key key) {
     const auto link = links_.find(where);
     if (to == kNobody || link == links_.end() || !link->second.up) return finish(false, std::nullopt);
     const auto rate = [&](const Host& end) { return end.rate != 0 ? end.rate : options.bytes_per_second; };
-    const std::uint64_t size = bytes.size();
     const auto span = [&](std::uint64_t per_second) {
         return Duration{static_cast<std::int64_t>((size + 64) * 1'000'000'000ULL / per_second)};
     };
@@ -480,14 +480,13 @@ void Network::send_piece(std::size_t from, Port::Key key) {
         break_link(where, kSendTimeout);
     } else {
         world.at(there.downlink_free, [this, from, to, where, epoch = link->second.epoch, life = there.life,
-                                       self = host.id, request = key.second, offset = serving.sent, total,
-                                       piece = std::make_shared<Bytes>(std::move(bytes))] {
+                                       self = host.id, request = key.second, offset = serving.sent, total, piece] {
             if (links_[where].epoch != epoch || hosts_[to].life != life) return;
             if (blocked(from, to)) return break_link(where, kSendTimeout);
             world.when_awake(to, [this, to, where, epoch, life, self, request, offset, total, piece] {
                 if (links_[where].epoch != epoch || hosts_[to].life != life) return;
                 world.touched = to;
-                on_piece(to, self, request, offset, total, *piece);
+                on_piece(to, self, request, offset, total, std::move(*piece));
             });
         });
     }
@@ -502,7 +501,7 @@ void Network::send_piece(std::size_t from, Port::Key key) {
 }
 
 void Network::on_piece(std::size_t at, NodeId from, RequestId request, std::uint64_t offset,
-                       std::uint64_t total, const Bytes& bytes) {
+                       std::uint64_t total, Block bytes) {
     Host& host = hosts_[at];
     if (host.core == nullptr) return;
     const auto found = host.port->fetches_.find(request);
@@ -516,8 +515,8 @@ void Network::on_piece(std::size_t at, NodeId from, RequestId request, std::uint
     fetch.received += bytes.size();
     fetch.all_given = fetch.received == total;
     const auto landing = fetch.landing;
-    if (!bytes.empty()) host.core->on_fetch_bytes(from, request, bytes.size());
-    host.core->store().land(landing, offset, chunk_block(bytes), std::nullopt,
+    if (bytes.size() > 0) host.core->on_fetch_bytes(from, request, bytes.size());
+    host.core->store().land(landing, offset, std::move(bytes), std::nullopt,
                             [this, at, life = host.life, request](store::ChunkOutcome outcome) {
                                 Host& me = hosts_[at];
                                 if (me.life != life || me.core == nullptr) return;

@@ -9,6 +9,7 @@
 #include <set>
 #include <utility>
 
+#include "base/block_pool.h"
 #include "node/core/net.h"
 #include "tests/sim/world.h"
 
@@ -182,7 +183,7 @@ class Network {
     void on_data(std::size_t at, NodeId from, wire::TransferMessage message);
     void send_piece(std::size_t from, Port::Key key);
     void on_piece(std::size_t at, NodeId from, RequestId request, std::uint64_t offset, std::uint64_t total,
-                  const Bytes& bytes);
+                  Block bytes);
     void end_fetch(Host& host, RequestId request, std::uint8_t outcome);
 
     std::vector<Host> hosts_;
