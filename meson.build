@@ -29,6 +29,14 @@ add_project_arguments('-D_GNU_SOURCE', '-DFR_VERSION="' + meson.project_version(
                       language: ['c', 'cpp'])
 add_project_arguments('-DFR_SHARDS=' + get_option('shards'), language: 'cpp')
 
+if get_option('b_sanitize') != 'none'
+  add_project_arguments('-DFR_SANITIZED', language: 'cpp')  # tests take fewer seeds
+  if cpp.get_id() == 'clang'
+    # g++ is the compiler whose warnings are errors. For "unreachable" see below.
+    add_project_arguments('-Wno-error', '-fno-sanitize=unreachable', language: ['c', 'cpp'])
+  endif
+endif
+
 if get_option('fuzz')
   assert(cpp.get_id() == 'clang', 'fuzz: libFuzzer comes with clang; set CC=clang CXX=clang++')
   # g++ is the compiler whose warnings are errors. toml++ 3.3 reaches an "unreachable" of its own when

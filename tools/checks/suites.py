@@ -240,6 +240,6 @@ SUITES = [
 
 # The lists of tools/packages that a suite needs besides those of a build, and what is built for it while others run.
 PACKAGES = {"integration": ["demo", "mirror", "bench"], "rdma": ["containers"], "clients": ["clients", "mirror"],
-            "containers": ["containers"], "fuzz": ["fuzz"]}
+            "containers": ["containers"], "fuzz": ["sanitizers"], "asan": ["sanitizers"], "tsan": ["sanitizers"]}
 KINDS = {"integration": "release", "clients": "release", "containers": "release", "fuzz": "fuzz", "asan": "asan",
          "tsan": "tsan"}
