@@ -4,12 +4,13 @@
 #include <array>
 
 #include "base/grid.h"
+#include "base/hash.h"
 #include "base/log.h"
 
 namespace fastreg::store {
 namespace {
 
-constexpr std::array<Migration, 2> kMetaMigrations = {
+constexpr std::array<Migration, 3> kMetaMigrations = {
     // 1
     "CREATE TABLE identity(name TEXT PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID;"
     "CREATE TABLE rows(repo TEXT, key TEXT, value BLOB NOT NULL, hlc INTEGER NOT NULL,"
@@ -22,6 +23,8 @@ constexpr std::array<Migration, 2> kMetaMigrations = {
     // What was pinned until then is so under its digest.
     "INSERT INTO pins SELECT iif(length(digest) = 33, 'sha256:', 'sha512:') || lower(hex(substr(digest, 2))), digest"
     " FROM blobs WHERE flags & 4;",
+    // 3
+    "ALTER TABLE rows ADD COLUMN checksum INTEGER NOT NULL DEFAULT 0;",
 };
 
 /// False when a damaged row holds anything else.
@@ -33,6 +36,15 @@ bool read_node(ByteView raw, NodeId& node) {
 
 // Unsigned order of the 64 bits of an HLC, though SQLite's integers are signed.
 constexpr std::uint64_t kSignBit = 1ULL << 63U;
+
+constexpr std::uint64_t kNoChecksum = 0;  // of a row that was written under schema 2 or before
+
+/// SQLite keeps none, and owners compare their rows by the stamps: a tag with a flipped bit would stay, and be copied.
+std::uint64_t checksum_of(const Row& row) {
+    std::uint64_t sum = xxh3_64(ByteView(row.writer.bytes), row.hlc);
+    for (const ByteView part : {as_bytes(row.repo), as_bytes(row.key), ByteView(row.value)}) sum = xxh3_64(part, sum);
+    return sum << 2U | (row.tombstone ? 3U : 1U);
+}
 
 }  // namespace
 
@@ -56,9 +68,9 @@ Status MetaDb::prepare_all() {
     FR_TRY_ASSIGN(put_identity_, db_.prepare("INSERT OR REPLACE INTO identity VALUES(?1, ?2)"));
     FR_TRY_ASSIGN(
         put_row_,
-        db_.prepare("INSERT INTO rows VALUES(?1, ?2, ?3, ?4, ?5, ?6) ON CONFLICT(repo, key) DO UPDATE"
+        db_.prepare("INSERT INTO rows VALUES(?1, ?2, ?3, ?4, ?5, ?6, ?7) ON CONFLICT(repo, key) DO UPDATE"
                     " SET value = excluded.value, hlc = excluded.hlc, writer = excluded.writer,"
-                    " tombstone = excluded.tombstone"
+                    " tombstone = excluded.tombstone, checksum = excluded.checksum"
                     " WHERE (excluded.hlc, excluded.writer) >= (rows.hlc, rows.writer)"));
     FR_TRY_ASSIGN(erase_row_, db_.prepare("DELETE FROM rows WHERE repo = ?1 AND key = ?2 AND hlc <= ?3"));
     FR_TRY_ASSIGN(put_blob_, db_.prepare("INSERT OR REPLACE INTO blobs VALUES(?1, ?2, ?3, ?4)"));
@@ -101,21 +113,29 @@ Status MetaDb::set_boot_epoch(BootEpoch epoch) {
     return put_identity_.bind(1, std::string_view("boot_epoch")).bind_u64(2, epoch).run();
 }
 
-Result<std::vector<Row>> MetaDb::rows() {
-    FR_TRY_ASSIGN(Stmt stmt, db_.prepare("SELECT repo, key, value, hlc, writer, tombstone FROM rows"
+Result<MetaDb::Rows> MetaDb::rows() {
+    FR_TRY_ASSIGN(Stmt stmt, db_.prepare("SELECT repo, key, value, hlc, writer, tombstone, checksum FROM rows"
                                          " ORDER BY repo, key"));
-    std::vector<Row> rows;
+    Rows rows;
     for (;;) {
         FR_TRY_ASSIGN(const bool more, stmt.step());
         if (!more) return rows;
         Row row{stmt.text(0), stmt.text(1), stmt.bytes(2), stmt.u64(3) ^ kSignBit, {},
                 stmt.i64(5) != 0};
-        if (!read_node(stmt.bytes(4), row.writer)) {
-            log::warn("store.row_damaged", {{"repo", row.repo}, {"key", row.key}});
-            continue;  // the other owners of the repository still have it
+        const std::uint64_t checksum = stmt.u64(6);
+        if (read_node(stmt.bytes(4), row.writer) && (checksum == kNoChecksum || checksum == checksum_of(row))) {
+            rows.sound.push_back(std::move(row));
+        } else {
+            log::warn("store.row_damaged", {{"repo", row.repo.substr(0, 64)}, {"key", row.key.substr(0, 64)}});
+            rows.damaged = true;
         }
-        rows.push_back(std::move(row));
     }
+}
+
+Status MetaDb::replace_rows(const std::vector<Row>& rows) {
+    FR_TRY(db_.exec("DELETE FROM rows"));
+    for (const Row& row : rows) FR_TRY(put_row(row));
+    return {};
 }
 
 Status MetaDb::put_row(const Row& row) {
@@ -125,6 +145,7 @@ Status MetaDb::put_row(const Row& row) {
         .bind_u64(4, row.hlc ^ kSignBit)
         .bind(5, ByteView(row.writer.bytes))
         .bind(6, std::int64_t{row.tombstone ? 1 : 0})
+        .bind_u64(7, checksum_of(row))
         .run();
 }
 

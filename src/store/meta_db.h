@@ -50,7 +50,13 @@ class MetaDb {
     [[nodiscard]] Result<BootEpoch> boot_epoch();
     Status set_boot_epoch(BootEpoch epoch);
 
-    [[nodiscard]] Result<std::vector<Row>> rows();
+    struct Rows {
+        std::vector<Row> sound;
+        bool damaged = false;  // some were left out, each with a line in the log
+    };
+    [[nodiscard]] Result<Rows> rows();
+    /// The one way to be rid of a damaged row: one with a flipped bit in its key is not found by any key.
+    Status replace_rows(const std::vector<Row>& rows);
     /// Keeps the larger (hlc, writer).
     Status put_row(const Row& row);
     Status erase_row(const RowKey& key);

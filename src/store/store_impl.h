@@ -315,6 +315,7 @@ class Store::Impl : public std::enable_shared_from_this<Impl> {
     DigestGate gate_;
     bool unclean_ = false;
     bool meta_began_anew_ = false;  // from its backup, or from nothing
+    bool rows_damaged_ = false;     // some of meta.db are not among the loaded ones
     std::uint64_t in_flight_ = 0;
 
     std::set<Digest> unsynced_;

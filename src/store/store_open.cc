@@ -131,7 +131,10 @@ Status Store::Impl::open_meta() {
     }
     if (!status && is_damage(status.error())) status = restore_meta(status.error());
     FR_TRY(status);
+    // An epoch is left out, as after a restore: what the last run wrote down of having all rows is void.
+    if (rows_damaged_) ++identity.boot_epoch;
     return shared->meta->transaction([&](MetaDb& meta) -> Status {
+        if (rows_damaged_) FR_TRY(meta.replace_rows(loaded_rows));
         FR_TRY(meta.set_node(identity.node));
         return meta.set_boot_epoch(identity.boot_epoch);
     });
@@ -146,7 +149,9 @@ Status Store::Impl::load_meta() {
     auto& meta = *shared->meta;
     FR_TRY_ASSIGN(const auto node, meta.node());
     FR_TRY_ASSIGN(const auto epoch, meta.boot_epoch());
-    FR_TRY_ASSIGN(loaded_rows, meta.rows());
+    FR_TRY_ASSIGN(auto rows, meta.rows());
+    loaded_rows = std::move(rows.sound);
+    rows_damaged_ = rows.damaged;
     FR_TRY_ASSIGN(loaded_peers, meta.peers());
     FR_TRY_ASSIGN(loaded_pins, meta.pins());
     FR_TRY_ASSIGN(const auto kept, meta.blobs());

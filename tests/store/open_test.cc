@@ -98,6 +98,31 @@ TEST_CASE("rows, homes and peers come back") {
     CHECK(rig.store->take_rows() == std::vector<Row>{a});
 }
 
+TEST_CASE("a bit flips anywhere in a row: the row is dropped, and the other owners' copy takes its place") {
+    // It was loaded as it read: a tag named another image for good, and a stamp from the future refused every repair.
+    const std::vector<Row> rows = {row("team/app", "t/v1", 5, "one"), row("team/app", "t/v2", 6, "two"),
+                                   row("team/app", "t/v3", 7, "three")};
+    constexpr std::string_view kTexts = "team/appt/v2two";
+    for (std::size_t byte = 0; byte < kTexts.size() + sizeof(HlcTime) + sizeof(NodeId); ++byte) {
+        CAPTURE(byte);
+        Rig rig;
+        REQUIRE(persist(rig, rows));
+        const BootEpoch epoch = rig.store->identity().boot_epoch;
+        rig.close();
+        const std::size_t at = as_text(rig.fs.contents("/data/meta.db")).find(kTexts);
+        REQUIRE(at != std::string_view::npos);
+        REQUIRE(rig.fs.flip_bit("/data/meta.db", at + byte, 3));
+        rig.open();
+        CHECK(rig.store->take_rows() == std::vector<Row>{rows[0], rows[2]});
+        CHECK(rig.store->identity().boot_epoch == epoch + 2);
+        REQUIRE(persist(rig, {rows[1]}));
+        rig.close();
+        rig.open();
+        CHECK(rig.store->take_rows() == rows);
+        CHECK(rig.store->identity().boot_epoch == epoch + 3);
+    }
+}
+
 TEST_CASE("a row that is too long for the database is refused, and the next one is not") {
     // Bad input ends in an answer.
     Rig rig;
@@ -182,7 +207,7 @@ TEST_CASE("a second process is refused and told who is there") {
 
 TEST_CASE("databases of a newer version are refused, both versions named") {
     // A downgrade must not misread what it does not know.
-    const std::pair<const char*, int> databases[] = {{"/data/meta.db", 2}, {"/data/cache.db", 4}};
+    const std::pair<const char*, int> databases[] = {{"/data/meta.db", 3}, {"/data/cache.db", 4}};
     for (const auto& [name, newest] : databases) {
         Rig rig;
         rig.close();
@@ -215,15 +240,18 @@ TEST_CASE("a meta.db of before pins had names is brought up to date, and its pin
     const auto blob = make_blob(10, 1);
     rig.store->put_small(blob.digest, blob.data, false, Durability::durable, [](const Status& put) { CHECK(put); });
     rig.store->set_pinned(blob.digest, 10, true, [](const Status& pinned) { CHECK(pinned); });
+    const Row tag = row("team/app", "t/v1", 5, "of before rows had checksums");
+    REQUIRE(persist(rig, {tag}));
     rig.close();
     {
         Vfs vfs(rig.fs);
         auto db = Db::open("/data/meta.db", vfs.name());
         REQUIRE(db);
-        REQUIRE(db->exec("PRAGMA locking_mode=EXCLUSIVE; DROP TABLE pins; PRAGMA user_version=1;"
-                         "PRAGMA wal_checkpoint(TRUNCATE)"));
+        REQUIRE(db->exec("PRAGMA locking_mode=EXCLUSIVE; DROP TABLE pins; ALTER TABLE rows DROP COLUMN checksum;"
+                         "PRAGMA user_version=1; PRAGMA wal_checkpoint(TRUNCATE)"));
     }
     rig.open();
+    CHECK(rig.store->take_rows() == std::vector<Row>{tag});
     CHECK(rig.store->identity().node == node);
     const PinRecord pin{"team/app:v1", {blob.digest}};
     rig.store->save_pin(pin, [](const Status& saved) { CHECK(saved); });
