@@ -129,6 +129,7 @@ struct Returned {
             asked.insert(from);
             asked_for.insert(ask->digest);
             ++asked_times;
+            if (Touches::is_touch(ask->request)) touches.push_back(ask->request);
             wire::HomeReply reply{ask->request, !refuses, refuses ? "full" : ""};
             core->on_frame(from, wire::Purpose::directory, wire::encode(reply));
         }
@@ -155,6 +156,7 @@ struct Returned {
     std::set<NodeId> asked;
     std::set<Digest> asked_for;
     std::size_t asked_times = 0;
+    std::vector<RequestId> touches;
 };
 
 }  // namespace
@@ -484,6 +486,19 @@ TEST_CASE("an answer to an earlier run of the node is none to this one") {
     REQUIRE(again);
     disk.store = std::move(*again);
     CHECK(first_request() != before);
+}
+
+TEST_CASE("a home's answer to a touch of an earlier run is none to this one") {
+    // Else a client would hear HEAD 200 of a blob whose homes were not told, and may be collecting it.
+    Returned node;
+    for (int run = 0; run < 2; ++run) {
+        node.start();
+        node.comes(2, 1);
+        node.core->touch(digest_of(HashAlg::sha256, as_bytes("elsewhere")), 7, [](bool) {});
+        node.pass(3s);
+    }
+    REQUIRE(node.touches.size() == 2);
+    CHECK(node.touches[0] != node.touches[1]);
 }
 
 TEST_CASE("who was about to leave and stays is asked for the copies that were left out for it") {
