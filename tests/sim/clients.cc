@@ -59,7 +59,7 @@ struct Clients::Pull {
 
 Clients::Clients(World& world, Nodes& nodes, std::uint64_t blob_max, std::size_t replicas)
     : world_(world), nodes_(nodes), blob_max_(blob_max), replicas_(replicas), pulls_(world, kPullMax),
-      rows_(world, kRowsMax) {}
+      steps_(world, kPullMax), rows_(world, kRowsMax) {}
 
 void Clients::act() {
     const std::size_t node = world_.rng.below(nodes_.size());
@@ -181,11 +181,12 @@ void Clients::push_next(const PushPtr& push) {
     if (push->at + 1 == push->blobs.size() && !push->rush) return push_manifest(push);
     store::Store& store = nodes_[push->node]->store();
     push->sent = 0;
-    store.begin_upload([this, push](Result<std::shared_ptr<store::UploadFile>> begun) {
+    const auto then = [this, push](const Result<std::shared_ptr<store::UploadFile>>& begun) {
         if (!begun || !alive(*push)) return;
         push->upload = *begun;
         append_next(push);
-    });
+    };
+    store.begin_upload(steps_.awaited(*nodes_[push->node], "an upload", then));
 }
 
 void Clients::append_next(const PushPtr& push) {
@@ -201,16 +202,16 @@ void Clients::append_next(const PushPtr& push) {
         const auto piece = ByteView(blob.bytes).subspan(
             push->sent, std::min<std::size_t>(256U << 10U, blob.bytes.size() - push->sent));
         push->sent += piece.size();
-        store.append(push->upload, pushed_block(piece), [this, push, abort](const Status& status) {
+        const auto then = [this, push, abort](const Status& status) {
             if (!alive(*push)) return;
-            if (!status) return abort();
-            append_next(push);
-        });
+            status ? append_next(push) : abort();
+        };
+        store.append(push->upload, pushed_block(piece), steps_.awaited(*nodes_[push->node], "room for bytes", then));
         return;
     }
     store.commit_upload(
         push->upload, blob.digest, true, store::Durability::home,
-        [this, push, index, abort](const Result<store::BlobInfo>& info) {
+        steps_.awaited(*nodes_[push->node], "an upload's end", [=, this](const Result<store::BlobInfo>& info) {
             if (!alive(*push)) return;
             if (!info) return abort();
             BlobTruth& truth = blobs_[index];
@@ -220,20 +221,21 @@ void Clients::append_next(const PushPtr& push) {
             nodes_[push->node]->core().on_pushed(truth.digest, truth.bytes.size());
             ++push->at;
             push_next(push);
-        });
+        }));
 }
 
 void Clients::push_manifest(const PushPtr& push) {
     BlobTruth& manifest = blobs_[push->blobs.back()];
     nodes_[push->node]->store().put_small(
-        manifest.digest, manifest.bytes, true, store::Durability::home, [this, push](const Status& kept) {
+        manifest.digest, manifest.bytes, true, store::Durability::home,
+        steps_.awaited(*nodes_[push->node], "room for a manifest", [this, push](const Status& kept) {
             if (!alive(*push)) return;
             if (!kept) return world_.count("push.broken");
             BlobTruth& truth = blobs_[push->blobs.back()];
             truth.durable_at[push->node] = nodes_[push->node]->disk_life();
             nodes_[push->node]->core().on_pushed(truth.digest, truth.bytes.size());
             place_copies(push);
-        });
+        }));
 }
 
 void Clients::place_copies(const PushPtr& push) {
@@ -241,13 +243,14 @@ void Clients::place_copies(const PushPtr& push) {
     for (const std::size_t index : push->blobs) {
         const BlobTruth& blob = blobs_[index];
         node::Core& core = nodes_[push->node]->core();
+        const auto then = [this, push](const node::Copies& copies) {
+            if (!alive(*push)) return;
+            push->enough = push->enough && copies.enough();
+            push->all_copies = push->all_copies && copies.kept >= replicas_;
+            if (--push->copies_left == 0) write_names(push);
+        };
         core.homes().ensure(blob.digest, blob.bytes.size(), core.now() + 30s,
-                            [this, push](const node::Copies& copies) {
-                                if (!alive(*push)) return;
-                                push->enough = push->enough && copies.enough();
-                                push->all_copies = push->all_copies && copies.kept >= replicas_;
-                                if (--push->copies_left == 0) write_names(push);
-                            });
+                            steps_.awaited(*nodes_[push->node], "copies of " + blob.digest.brief(), then));
         core.drain();
     }
 }
@@ -517,6 +520,7 @@ void Clients::promised() {
 
 void Clients::check_stuck() {
     rows_.check();
+    steps_.check();
     pulls_.check();
 }
 

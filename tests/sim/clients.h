@@ -74,7 +74,9 @@ class Clients {
     [[nodiscard]] const std::map<std::pair<std::string, std::string>, std::vector<WriteTruth>>& keys() const {
         return keys_;
     }
-    [[nodiscard]] bool all_answered() const { return pulls_.all_answered() && rows_.all_answered(); }
+    [[nodiscard]] bool all_answered() const {
+        return pulls_.all_answered() && steps_.all_answered() && rows_.all_answered();
+    }
 
   private:
     struct Push;
@@ -108,7 +110,8 @@ class Clients {
     std::map<std::pair<std::string, std::string>, std::vector<WriteTruth>> keys_;
     Bytes got_;  // room for what a client reads
     Questions pulls_;
-    Questions rows_;  // writes and reads
+    Questions steps_;  // of pushes
+    Questions rows_;   // writes and reads
     std::vector<std::weak_ptr<Push>> begun_;  // a push lives until its last answer
     std::function<void()> on_promise_;
     bool pushes_ = true;

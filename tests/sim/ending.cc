@@ -57,7 +57,8 @@ class Ending {
         write_a_last_tag();
         read_everything(late);
         if (!world_.failure() && plan_.gc) read_images(late);
-        while (!clients_.all_answered() && !world_.failure()) world_.run_for(500ms);  // see Clients::check_stuck()
+        // Questions::check() sets the limit.
+        while (!(clients_.all_answered() && gc_clients_.all_answered()) && !world_.failure()) world_.run_for(500ms);
         if (world_.failure()) return;
         restore_copies();
         restore_directory();

@@ -21,7 +21,8 @@ struct GcClients::Push {
     bool alone = false;         // no delete of it was under way then
 };
 
-GcClients::GcClients(World& world, Nodes& nodes) : world_(world), nodes_(nodes), questions_(world, kAnswerMax) {
+GcClients::GcClients(World& world, Nodes& nodes, const Clients& clients)
+    : world_(world), nodes_(nodes), clients_(clients), questions_(world, kAnswerMax) {
     Rng rng = world.rng.fork();
     for (auto& layer : layers_) {
         layer.bytes.resize(1 + rng.below(3'000));
@@ -199,21 +200,38 @@ void GcClients::read(std::size_t node, std::size_t image, std::function<void(boo
     manifest.name.repository = images_[image].repo;
     manifest.reference = images_[image].digest;
     ask(node, manifest, {}, [this, node, image, judge, done](unsigned status, const std::string&) {
-        if (!judge(images_[image].digest, status)) return;
-        const std::size_t at = images_[image].layers[world_.rng.below(images_[image].layers.size())];
-        registry::GetBlob blob;
-        blob.name.repository = images_[image].repo;
-        blob.digest = layers_[at].digest;
-        ask(node, blob, {}, [this, node, at, judge, done](unsigned found, const std::string&) {
-            if (!judge(layers_[at].digest, found)) return;
-            const auto question = questions_.ask(*nodes_[node], layers_[at].digest.brief());
-            nodes_[node]->core().downloads().acquire(layers_[at].digest, layers_[at].bytes.size(), false, std::nullopt,
-                                                     [this, done, question](const fastreg::Status& here) {
-                                                         questions_.answer(question);
-                                                         done(here.has_value());
-                                                     });
-        });
+        if (judge(images_[image].digest, status)) read_layers(node, image, 0, judge, done);
     });
+}
+
+void GcClients::read_layers(std::size_t node, std::size_t image, std::size_t from, Judge judge,
+                            std::function<void(bool)> done) {
+    if (from == images_[image].layers.size()) return done(true);
+    if (!nodes_[node]->running()) return done(false);
+    const Layer& layer = layers_[images_[image].layers[from]];
+    registry::GetBlob blob;
+    blob.name.repository = images_[image].repo;
+    blob.digest = layer.digest;
+    ask(node, blob, {}, [=, this, &layer](unsigned found, const std::string&) {
+        if (!judge(layer.digest, found)) return;
+        const auto question = questions_.ask(*nodes_[node], layer.digest.brief());
+        const auto then = [=, this, &layer](const fastreg::Status& here) {
+            questions_.answer(question);
+            here && compare(node, layer) ? read_layers(node, image, from + 1, judge, done) : done(false);
+        };
+        nodes_[node]->core().downloads().acquire(layer.digest, layer.bytes.size(), false, std::nullopt, then);
+    });
+}
+
+bool GcClients::compare(std::size_t node, const Layer& layer) {
+    const auto file = nodes_[node]->store().open_blob(layer.digest);
+    Bytes bytes(layer.bytes.size());
+    if (!file || (*file)->pread(bytes, 0) != bytes.size()) return false;
+    if (bytes != layer.bytes && clients_.spoiled != std::pair(node, layer.digest)) {
+        world_.broken("node " + std::to_string(node) + " gave a client wrong bytes of " + layer.digest.brief());
+    }
+    world_.count("gc.layer_compared");
+    return true;
 }
 
 void GcClients::read_everything(std::function<void(bool)> done) {

@@ -17,7 +17,8 @@ namespace fastreg::sim {
 
 class GcClients {
   public:
-    GcClients(World& world, Nodes& nodes);
+    /// `clients` know which copy is spoiled.
+    GcClients(World& world, Nodes& nodes, const Clients& clients);
 
     /// A delete, pushes of what it shared, and looks for garbage on every node, within some milliseconds.
     void race();
@@ -25,6 +26,7 @@ class GcClients {
     void check();
     /// No request of a node that still runs has been open for too long.
     void check_stuck() { questions_.check(); }
+    [[nodiscard]] bool all_answered() const { return questions_.all_answered(); }
     /// Asks all nodes for all that was promised; false: ask again, something is not there yet.
     void read_everything(std::function<void(bool)> done);
     /// Lets a node look for garbage.
@@ -59,10 +61,17 @@ class GcClients {
     void put_manifest(const PushPtr& push);
     void remove(std::size_t node, std::size_t image);
     void read(std::size_t node, std::size_t image, std::function<void(bool)> done);
+    /// Of the image, from the one at `from` on. `judge`: whether to go on after such an answer.
+    using Judge = std::function<bool(const Digest&, unsigned status)>;
+    void read_layers(std::size_t node, std::size_t image, std::size_t from, Judge judge,
+                     std::function<void(bool)> done);
+    /// False when its disk does not give them.
+    bool compare(std::size_t node, const Layer& layer);
     void ask(std::size_t node, registry::Route route, std::string body, Status done);
 
     World& world_;
     Nodes& nodes_;
+    const Clients& clients_;
     std::array<Layer, 4> layers_;
     std::vector<Image> images_;
     Questions questions_;

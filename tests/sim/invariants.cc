@@ -162,6 +162,9 @@ void Invariants::check_view(SimNode& node) {
         by_id_.erase(subject.id);
         subject.id = nodes_[i]->running() ? nodes_[i]->id() : NodeId{};
         if (subject.id.known()) by_id_[subject.id] = nodes_[i].get();
+        for (auto& viewer : seen_) {
+            if (const auto seen = viewer.find(subject.id); seen != viewer.end()) seen->second.confirmed = false;
+        }
     }
     static_cast<void>(node.core().gossip().any_member([&](const Member& member) {
         Seen& seen = seen_[node.index()][member.id];

@@ -36,7 +36,7 @@ class Invariants {
         std::uint64_t life = 0;
         BootEpoch epoch = 0;
         std::uint64_t incarnation = 0;
-        bool confirmed = false;  // by the member itself, whose incarnation only grows
+        bool confirmed = false;  // by the member in its present life, in which its incarnation only grows
     };
     struct Subject {
         std::uint64_t life = ~std::uint64_t{0};

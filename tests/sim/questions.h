@@ -21,6 +21,14 @@ class Questions {
         open_.emplace_hint(open_.end(), ++last_, Question{&node, node.life(), world_.now(), std::move(what)});
         return last_;
     }
+    /// `then` as the callback of a question that is asked now.
+    template <class Then>
+    [[nodiscard]] auto awaited(const SimNode& node, std::string what, Then then) {
+        return [this, id = ask(node, std::move(what)), then = std::move(then)](auto&& said) {
+            answer(id);
+            then(std::forward<decltype(said)>(said));
+        };
+    }
     /// False when it had been answered before.
     bool answer(Id id) { return open_.erase(id) != 0; }
     [[nodiscard]] bool is_open(Id id) const { return open_.contains(id); }

@@ -28,11 +28,18 @@ void ask_service(World& world, SimNode& node, registry::Route route, std::string
     node::Client client;
     client.loopback = true;
     auto text = std::make_shared<std::string>(std::move(body));
-    const auto last = [&world, alive, done](node::ServiceAnswer word) {
+    const auto* get = std::get_if<registry::GetManifest>(&route);
+    const auto* named = get != nullptr && !get->head ? std::get_if<Digest>(&get->reference) : nullptr;
+    const auto wanted = named != nullptr ? std::optional(*named) : std::nullopt;
+    const auto last = [&world, alive, done, wanted](node::ServiceAnswer word) {
         if (!alive()) return;
         const auto* plain = std::get_if<registry::Answer>(&word.what);
         if (plain == nullptr) return world.broken("a change is answered with something else than an answer");
-        done(static_cast<unsigned>(plain->head.status), std::string(plain->head.headers.get("Warning")));
+        const auto status = static_cast<unsigned>(plain->head.status);
+        if (wanted && status == 200 && digest_of(wanted->alg, as_bytes(plain->body)) != *wanted) {
+            return world.broken("a client is given wrong bytes of the manifest " + wanted->brief());
+        }
+        done(status, std::string(plain->head.headers.get("Warning")));
     };
     const node::OnAnswer answer = [&node, alive, text, done, last](node::ServiceAnswer said) {
         if (!alive()) return;

@@ -17,7 +17,8 @@ inline constexpr const char* kManifestType = "application/vnd.oci.image.manifest
 /// `warning`: the answer's header, empty without one.
 using ServiceTold = std::function<void(unsigned status, const std::string& warning)>;
 
-/// Calls `done` with the last word of the answer; never when the node dies before it. A body is sent in one block.
+/// Calls `done` with the last word of the answer; never when the node dies before it. A body is sent in one block. A
+/// manifest that was asked for by its digest must have it.
 void ask_service(World& world, SimNode& node, registry::Route route, std::string body, ServiceTold done);
 
 /// The manifest of an image of these layers, of which the first is the config, too. Another `number`, another digest.

@@ -37,9 +37,7 @@ std::string name_of_purpose(wire::Purpose purpose) { return std::string(wire::na
 
 Instant Port::now() const { return network_.world.now(); }
 
-std::uint64_t Port::wall_ms() const {
-    return static_cast<std::uint64_t>(static_cast<std::int64_t>(network_.world.wall_ms()) + clock_.off_ms(now()));
-}
+std::uint64_t Port::wall_ms() const { return clock_.wall_ms(network_.world); }
 
 void Port::begin_second() {
     if (now() - second_ <= 1s) return;

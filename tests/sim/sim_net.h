@@ -33,6 +33,9 @@ struct Clock {
     [[nodiscard]] std::int64_t off_ms(Instant now) const {
         return skew_ms + static_cast<std::int64_t>(drift * static_cast<double>(millis_of(now - since)));
     }
+    [[nodiscard]] std::uint64_t wall_ms(const World& world) const {
+        return static_cast<std::uint64_t>(static_cast<std::int64_t>(world.wall_ms()) + off_ms(world.now()));
+    }
 };
 
 /// Of the whole mesh.

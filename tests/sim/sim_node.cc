@@ -36,7 +36,7 @@ bool SimNode::start(const std::vector<Endpoint>& seeds) {
     options.random = [rng = std::make_shared<Rng>(rng_.fork())](std::span<std::byte> out) {
         for (auto& byte : out) byte = static_cast<std::byte>(rng->next());
     };
-    options.wall_ms = [this] { return world_.wall_ms(); };
+    options.wall_ms = [this] { return clock.wall_ms(world_); };
     options.max_bytes = store_max_bytes;
     auto opened = store::Store::open(*fs_, *executor_, std::move(options));
     if (!opened) {

@@ -10,7 +10,7 @@ Stage::Stage(World& in, const Plan& by)
       plan(by),
       network(world, {plan.latency, plan.latency / 2, plan.rate, 0}, plan.nodes),
       clients(world, nodes, plan.blob_max, plan.replicas),
-      gc_clients(world, nodes),
+      gc_clients(world, nodes, clients),
       invariants(world, network, nodes, clients, gc_clients) {
     world.after_step = [this] { invariants.check_step(); };
     for (std::size_t i = 0; i < plan.nodes; ++i) {
