@@ -35,6 +35,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
             FR_ASSERT(partial.links.size() == (grid.count() - 1) * link_size(partial.digest.alg));
         }
     }
+    (void)(*cache)->take_unlinked();
     (void)(*cache)->transaction([](store::CacheDb& db) { return db.put_blob({{}, 1, true, 2}); });
     (void)(*cache)->checkpoint();
     return 0;

@@ -1,6 +1,7 @@
 # One libFuzzer target a parser: [name, what it needs]. Its source is <name>_fuzz.cc and its seeds are in
 # corpus/<name>/. With -Dfuzz=true (clang) they are fuzzers; otherwise they replay their corpus.
-# The one parser of a room that owns sockets, without the room.
+# The parsers of rooms that own sockets, without the rooms.
+records_dep = declare_dependency(sources: files('../../src/node/core/peer_records.cc'), dependencies: repo_dep)
 challenge_dep = declare_dependency(sources: files('../../src/upstream/challenge.cc'),
                                    dependencies: [base_dep, http_dep, json])
 fuzz_targets = [
@@ -26,6 +27,7 @@ fuzz_targets = [
   ['range', [http_dep, registry_dep]],
   ['repo_message', repo_dep],
   ['route', registry_dep],
+  ['row_value', records_dep],
   ['tls_handshake', [tls_dep, wire_dep]],
   ['token', [access_dep, libcrypto]],
   ['transfer_core', transfer_dep],

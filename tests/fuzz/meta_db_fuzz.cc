@@ -29,7 +29,11 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     (void)(*meta)->node();
     (void)(*meta)->boot_epoch();
     (void)(*meta)->peers();
-    (void)(*meta)->rows();  // what they hold is looked at by node/core/rows.cc
+    (void)(*meta)->pins();
+    // What they hold is for row_value_fuzz.cc.
+    if (const auto rows = (*meta)->rows(); rows && rows->damaged) {
+        (void)(*meta)->transaction([&](store::MetaDb& db) { return db.replace_rows(rows->sound); });
+    }
     if (const auto blobs = (*meta)->blobs()) {
         for (const auto& blob : *blobs) FR_ASSERT(blob.size <= kBlobSizeMax);
     }
