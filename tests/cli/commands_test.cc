@@ -285,6 +285,9 @@ TEST_CASE("leave waits until the node has gone") {
     CHECK(ran.code() == 0);
     CHECK(ran.says("left the mesh; the node has stopped; handed off: 3 blobs, 3.0 KiB"));
     CHECK(fake.asked() == "POST /v1/leave {\"timeout_s\":90}\n\nGET /v1/leave\n\nGET /v1/leave\n\n");
+    const FakeNode watched(script(0));
+    CHECK(run_cli({"leave", "--data-dir", watched.data_dir()}, 120, true)
+              .says("handed off 1 of 3 blobs, 3.0 KiB of 3.0 KiB; rows: 9 of 9 shards; waiting for node7, node8"));
     // What it did not hand off in time is told, and is no success.
     const FakeNode hasty(script(1));
     const Ran partly = run_cli({"leave", "--data-dir", hasty.data_dir()});

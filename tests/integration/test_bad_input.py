@@ -263,7 +263,7 @@ def test_few_descriptors():
         for _ in range(330):
             idle.append(socket.create_connection(node.address(), timeout=10))
         time.sleep(0.3)  # those that are refused had taken the last ones by then, and the operator waited for them
-        check(descriptors(node) < 280, f"descriptors are left: {descriptors(node)} are open")
+        check(descriptors(node) < 256, f"descriptors are left: {descriptors(node)} are open")
         equal(node.status()["state"], "alive", "the operator is answered")
         for connection in idle:
             connection.close()

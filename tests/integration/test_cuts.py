@@ -140,7 +140,7 @@ def test_a_node_that_does_not_hear_another():
 
 
 def test_a_cable_is_pulled_and_put_back():
-    """A node on its own serves what it keeps and promises nothing; when it is back it has missed nothing."""
+    """A node on its own gives no wrong answer and promises nothing; when it is back it has missed nothing."""
     with CutMesh(4) as mesh:
         ledger, rng = Ledger(), random.Random(SEED)
         for n in range(8):
@@ -149,6 +149,8 @@ def test_a_cable_is_pulled_and_put_back():
         mesh.unplug(alone)
         settled(rest, {"alive": 3, "dead": 1}, 40, "it is missed")
         until(lambda: members(alone)["alive"] == 1, "it misses the others", 40)
+        check(not try_push(ledger, alone, "cable/app0", "alone", rng.randbytes(1000)), "it promises nothing")
+        ask_all(alone, ledger, "alone")  # the right bytes, or 503
         for n in range(8):
             ok = try_push(ledger, rest[n % 3], f"cable/app{n}", "v2", rng.randbytes(1000), latest=True)
             check(ok, f"two of three owners are enough: cable/app{n}")

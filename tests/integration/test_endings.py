@@ -147,6 +147,28 @@ def test_the_only_holder_dies_in_a_pull_and_comes_back():
         equal(digest_of(body), digest, "the body")
 
 
+def test_a_stop_takes_no_new_work_and_waits_no_longer_than_it_may():
+    """A client that reads nothing must not hold up a rolling restart, nor may a load balancer send more meanwhile."""
+    with Mesh(1, "--stop-timeout", "3s") as mesh:
+        node = mesh[1]
+        digest = node.push_blob("s/s", os.urandom(40_000_000))
+        with node.connect() as stalled, node.connect() as probe, node.connect() as pusher:
+            stalled.sendall(head_of("GET", f"/v2/s/s/blobs/{digest}"))
+            late = {probe: head_of("GET", "/readyz"), pusher: head_of("POST", "/v2/s/s/blobs/uploads/")}
+            for s, head in late.items():
+                s.sendall(head[:-1])  # an idle connection is just closed
+            stalled.recv(1)
+            until(lambda: metric(node, "fastreg_http_connections") >= 3, "they are taken")
+            began = time.monotonic()
+            node.process.terminate()
+            until(lambda: "node.stopping" in node.log_text(), "it stops")
+            for s, head in late.items():
+                s.sendall(head[-1:])
+                equal(s.recv(12), b"HTTP/1.1 503", head.split(b"\r")[0])
+            equal(node.process.wait(20), 0, "its exit, long before the 30 s in which a reader is cut anyway")
+            check(time.monotonic() - began >= 3, "the reader had its time")
+
+
 def test_clients_that_go_away_leave_nothing_behind():
     """500 broken pulls and 500 broken pushes: no descriptor, no connection, no block stays taken."""
     with Mesh(2, "--replicas", "1") as mesh:
@@ -178,7 +200,7 @@ def test_clients_that_go_away_leave_nothing_behind():
 
 
 def test_a_thousand_idle_connections_are_the_limit_and_not_the_end():
-    """Clients that hold connections open must not lock out the node's own health checks for ever."""
+    """Clients that hold connections open must not lock out the operator, nor other clients for ever."""
     with Mesh(1, "--limits-connections", "1000") as mesh:
         before = fds(mesh[1])
         held = [mesh[1].connect() for _ in range(1000)]
@@ -191,6 +213,7 @@ def test_a_thousand_idle_connections_are_the_limit_and_not_the_end():
                 except ConnectionResetError:
                     refused = b""
             check(b" 200 " not in refused, f"one more is refused: {refused[:100]}")
+            equal(mesh[1].status()["state"], "alive", "the operator is answered")
             held[7].sendall(head_of("GET", "/v2/"))
             check(b" 200 " in held[7].recv(65536), "an idle one still works")
             held.pop().close()
@@ -199,6 +222,20 @@ def test_a_thousand_idle_connections_are_the_limit_and_not_the_end():
             for s in held:
                 s.close()
         until(lambda: fds(mesh[1]) <= before + 2, "all descriptors are back")
+
+
+def test_tables_of_members_and_holders_keep_their_limits():
+    """They grow with what others say."""
+    with Mesh(3, "--limits-members", "3", "--limits-directory-entries", "1000", "--replicas", "1") as mesh:
+        for n in range(1050):
+            data = b"%d" % n
+            pushed = mesh[1].request("POST", f"/v2/t/t/blobs/uploads/?digest={digest_of(data)}", data)
+            equal(pushed.status, 201, "a push")
+        until(lambda: metric(mesh[2], "fastreg_directory_entries") >= 1000, "it is told of them")
+        mesh.add()
+        until(lambda: "the member table is full (3 members)" in mesh[1].log_text(), "the fourth is not taken in")
+        equal(len(mesh[1].peers()), 3, "members")
+        equal(metric(mesh[2], "fastreg_directory_entries"), 1000, "holders")
 
 
 if __name__ == "__main__":

@@ -126,6 +126,24 @@ def test_room_in_the_store_changes_at_once():
         check(node.status()["store"]["limit_bytes"] > 2_000_000, "what status says")
 
 
+def test_the_watermarks_change_at_once():
+    """Who lowers them wants the room now."""
+    with Mesh(1, "--replicas", "1") as mesh:
+        limits = '[store]\nmax-bytes = "10MB"\nmin-free = "0"\n'
+        node = mesh.make()
+        node.config = os.path.join(mesh.root, "small.toml")
+        write(node.config, limits)
+        mesh.restart(node, "--config", node.config)
+        mesh.settle()
+        for _ in range(8):
+            digest = mesh[1].push_blob("w/w", os.urandom(1_000_000))
+            equal(node.get(f"/v2/w/w/blobs/{digest}").status, 200, "a pull")
+        until(lambda: node.status()["store"]["blobs"] == 8, "all are kept")
+        write(node.config, limits + "high-watermark = 70\nlow-watermark = 35\n")
+        hangup(node)
+        until(lambda: node.status()["store"]["blobs"] == 3, "copies go until the low one is reached")
+
+
 def test_what_cannot_change_is_named_every_time():
     """A port in the file that is not the one in use must not look as if it were."""
     with Mesh(0) as mesh:

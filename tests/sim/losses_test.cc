@@ -251,6 +251,22 @@ TEST_CASE("a full store gives up cached copies, no homes, and takes no more than
     survives(full_store_pulls);
 }
 
+TEST_CASE("a home cannot read its copy: it is fetched anew from the other one") {
+    SmallMesh mesh(1, 3);
+    REQUIRE(mesh.start_all());
+    REQUIRE(mesh.push(0));
+    const Digest blob = mesh.clients.blobs()[0].digest;
+    const auto homes = mesh.homes();
+    SimNode& sick = *mesh.nodes[homes.back()];
+    sick.fs().fail_read_of(blob_path(blob), EIO);
+    sick.store().verify(blob, [&](const auto&) { sick.fs().clear_faults(); });  // a new file has other sectors
+    mesh.world.run_for(5s);
+    CHECK(sick.store().totals().withdrawn == 1);
+    CHECK(mesh.homes() == homes);
+    CHECK(mesh.pull_all(sick.index()));
+    CHECK_FALSE(mesh.world.failure());
+}
+
 TEST_CASE("a node leaves while another one restarts: it waits, and both others have its blobs and its tag") {
     // It left all to the one that was there: a bit that flipped there a moment later took an image, and while that one
     // restarted in its turn, the tag was not seen (seeds 30092 and 31943).

@@ -1,10 +1,9 @@
 // Which way chunks go, and what becomes of them when RDMA fails; both ways are played by the test.
-#include <sys/mman.h>
-#include <unistd.h>
 
 #include <algorithm>
 
 #include "support.h"
+#include "tests/support/caught_log.h"
 #include "transport/router.h"
 
 namespace fastreg::transport::test {
@@ -277,37 +276,10 @@ TEST_CASE("a peer that is dropped while it owes chunks by RDMA is asked by TCP f
     CHECK(rig.rdma.connects.size() == 1);
 }
 
-/// What the log says meanwhile: standard error goes into a file.
-class RoadLog {
-  public:
-    RoadLog() : shown_(::dup(STDERR_FILENO)), file_(::memfd_create("log", MFD_CLOEXEC)) {
-        REQUIRE(::dup2(file_, STDERR_FILENO) == STDERR_FILENO);
-    }
-    ~RoadLog() {
-        ::dup2(shown_, STDERR_FILENO);
-        ::close(shown_);
-        ::close(file_);
-    }
-    RoadLog(const RoadLog&) = delete;
-    RoadLog& operator=(const RoadLog&) = delete;
-    /// Lines with the word.
-    [[nodiscard]] int count(std::string_view word) const {
-        std::string text(1U << 16U, '\0');
-        text.resize(static_cast<std::size_t>(std::max<ssize_t>(::pread(file_, text.data(), text.size(), 0), 0)));
-        int lines = 0;
-        for (auto at = text.find(word); at != std::string::npos; at = text.find(word, at + 1)) ++lines;
-        return lines;
-    }
-
-  private:
-    int shown_;
-    int file_;
-};
-
 TEST_CASE("a peer without RDMA is named once in the log, and its chunks are counted") {
     // Chunks went by TCP, and nothing said why.
     Rig rig;
-    const RoadLog log;
+    const fastreg::test::CaughtLog log;
     using ByTcp = Router::ByTcp;
     const auto counted = [&](ByTcp why) { return rig.router.counts().by_tcp[static_cast<std::size_t>(why)]; };
     rig.router.fetch(rig.order(1));  // a node that has no RDMA itself has nothing to say
@@ -340,7 +312,7 @@ TEST_CASE("a peer without RDMA is named once in the log, and its chunks are coun
 TEST_CASE("a peer that goes away with chunks under way by RDMA is told of once, whichever link breaks first") {
     // Where TCP's broke first nothing was counted, and no line said what had become of the chunks.
     Rig rig;
-    const RoadLog log;
+    const fastreg::test::CaughtLog log;
     rig.all_up();
     rig.router.fetch(rig.order(1));
     SUBCASE("TCP's") {
@@ -369,7 +341,7 @@ TEST_CASE("a peer that goes away with chunks under way by RDMA is told of once, 
 
 TEST_CASE("a link that breaks with nothing under way is not told of as lost chunks") {
     Rig rig;
-    const RoadLog log;
+    const fastreg::test::CaughtLog log;
     rig.all_up();
     rig.router.tcp_events().on_link_down(node(2), "idle");
     rig.router.rdma_events().on_link_down(node(2), "idle", true);
