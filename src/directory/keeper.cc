@@ -73,12 +73,15 @@ void Keeper::keep_for_now(Instant now, ShardId shard) {
 void Keeper::on_member(Instant now, const Member& member) {
     if (member.id == mesh_.self) return;
     if (member.state == MemberState::dead || member.state == MemberState::left) {
+        const auto shards = ledger_.shards_of(member.id);
         const auto spoke_in = ledger_.retire(member.id);  // may be the life after the one that is dead
         if (member.state == MemberState::left && spoke_in.value_or(0) <= member.boot_epoch) {
             dropped_.erase(member.id);
         } else if (spoke_in) {
             if (dropped_.size() >= kDroppedMax) dropped_.erase(dropped_.begin());
-            dropped_[member.id] = {std::max(*spoke_in, member.boot_epoch), Instant::never(), 0};
+            Dropped& dropped = dropped_[member.id];
+            dropped = {std::max(*spoke_in, member.boot_epoch), Instant::never(), 0, std::move(dropped.shards)};
+            dropped.shards.insert(shards.begin(), shards.end());
         }
         return;
     }
@@ -118,6 +121,16 @@ void Keeper::tell_dropped(Instant now, Outbox& out) {
     }
 }
 
+/// The word may have been lost, and this be a comparison of some shards for another reason.
+void Keeper::note_compared(const NodeId& holder, const wire::ShardSummary& summary) {
+    const auto dropped = dropped_.find(holder);
+    if (dropped == dropped_.end()) return;
+    std::set<ShardId>& shards = dropped->second.shards;
+    for (const auto& item : summary.items) shards.erase(item.shard);
+    std::erase_if(shards, [this](ShardId shard) { return !owned_.contains(shard); });
+    if (shards.empty() && dropped->second.told > 0) dropped_.erase(dropped);
+}
+
 void Keeper::on_announce(Instant now, const NodeId& from, const wire::Announce& message,
                          Outbox& out) {
     if (!accepts(from, message.epoch) || !ledger_.open(from, message.epoch)) return;
@@ -142,9 +155,7 @@ void Keeper::on_summary(Instant now, const NodeId& from, const wire::ShardSummar
     // An old one that comes again; so may the changes that followed it, and undo later ones.
     const bool goes_back = message.seq < std::exchange(ledger_.last_seq(from), message.seq);
     if (goes_back) out.emplace_back(Send{from, wire::AnnounceAck{0, true, 0}});
-    if (const auto dropped = dropped_.find(from); dropped != dropped_.end() && dropped->second.told > 0) {
-        dropped_.erase(dropped);  // it compares everything then
-    }
+    note_compared(from, message);
     wire::ShardSummaryReply reply{message.request, {}, {}};
     for (const auto& item : message.items) {
         if (!owned_.contains(item.shard)) keep_for_now(now, item.shard);

@@ -76,9 +76,11 @@ class Keeper {
         BootEpoch epoch = 0;
         Instant tell_at;  // never: it is not back
         int told = 0;
+        std::set<ShardId> shards;  // in which it had blobs, and that it has not compared since
     };
 
     void tell_dropped(Instant now, Outbox& out);
+    void note_compared(const NodeId& holder, const wire::ShardSummary& summary);
     void start_copy(ShardId shard, const std::vector<NodeId>& before);
     void next_source(ShardId shard);
     void give_up(const NodeId& source);

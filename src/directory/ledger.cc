@@ -194,6 +194,14 @@ Ledger::Sum Ledger::sum(const NodeId& node, ShardId shard) const {
     return sum == sums.end() ? Sum{} : sum->second;
 }
 
+std::vector<ShardId> Ledger::shards_of(const NodeId& node) const {
+    std::vector<ShardId> shards;
+    if (const auto found = by_node_.find(node); found != by_node_.end()) {
+        for (const auto& [shard, sum] : slots_[found->second].sums) shards.push_back(shard);
+    }
+    return shards;
+}
+
 bool Ledger::has_room_again(const NodeId& node, ShardId shard) const {
     const auto found = by_node_.find(node);
     return found != by_node_.end() && slots_[found->second].refused.contains(shard) &&

@@ -45,6 +45,8 @@ class Ledger {
     bool apply(Instant now, const NodeId& node, const wire::Announce::Entry& entry);
     void reset(const NodeId& node, ShardId shard);
     [[nodiscard]] Sum sum(const NodeId& node, ShardId shard) const;
+    /// Those of which the holder has told something.
+    [[nodiscard]] std::vector<ShardId> shards_of(const NodeId& node) const;
     /// A copy of this shard was refused or dropped for want of room, though it is in the sum, and now there is room.
     [[nodiscard]] bool has_room_again(const NodeId& node, ShardId shard) const;
     /// Counts an asker as in progress for asker_lifetime, outside the sums.

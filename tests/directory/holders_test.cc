@@ -549,6 +549,29 @@ TEST_CASE("an owner hears of a holder's death after the first words of its next 
     CHECK(net.at(1).core->named(net.now, blob(1)).size() == 1);
 }
 
+TEST_CASE("a holder that was taken for dead misses the word of it and compares one shard: it is told again") {
+    // Seed 54687: that comparison passed for its answer, and its other blobs had no holder for ten minutes.
+    Net net(1);
+    net.start(0);
+    net.start(1);
+    REQUIRE(shard_of(blob(1)) != shard_of(blob(2)));
+    for (const std::uint64_t n : {1, 2}) net.have(0, blob(n), HolderKind::home);
+    net.run_for(1s);
+    Member dead = net.at(0).member;
+    dead.state = MemberState::dead;
+    net.inform(node_id(1), dead);
+    net.cut.insert({node_id(1), node_id(0)});
+    net.inform(node_id(1), net.at(0).member);
+    net.run_for(1s);
+    net.cut.clear();
+    net.hear(node_id(0), 1, wire::WrongHint{blob(1), node_id(0)});
+    net.run_for(10s);
+    for (const std::uint64_t n : {1, 2}) CHECK(net.at(1).core->named(net.now, blob(n)).size() == 1);
+    const auto frames = net.frames;
+    net.run_for(100s);
+    CHECK(net.frames == frames);  // and no more than that
+}
+
 TEST_CASE("a late answer to a holder's life before is not taken for one to this life") {
     // Seed 15807: both questions had the number 5, and the one of this life was not asked again.
     Net net(1);
