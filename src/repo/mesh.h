@@ -32,6 +32,9 @@ struct Mesh {
     /// A member left: until then one of two owners is not enough for a read. What the one that left and one other
     /// acknowledged, as two of three, the other one may not have yet.
     Instant both_until{};
+    /// An owner left while this node answered for all its shards: the mesh has shrunk, no disk was swapped for this
+    /// one. Until then a missing owner is waited for, and no other one's word is taken as a survivor's.
+    Instant no_survivor_until{};
     std::map<NodeId, std::uint64_t> counted;  // candidates, as another one counts them
     /// It knows of nobody else, and had no row when one spoke to it as to an owner: it is no mesh of its own.
     bool newcomer = false;

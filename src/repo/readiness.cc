@@ -104,7 +104,7 @@ void Readiness::settle(const Mesh& mesh, ShardId shard) {
         std::ranges::none_of(behind_, [&](const NodeId& node) { return mesh.table.reachable(node); });
     const bool is_small = others <= kSmallMesh && !mesh.hears_of_more(kSmallMesh + 1);
     const bool survivor = is_small && none_behind && !heard_.empty() &&
-                          (served_ || count(Voice::served) > 0);
+                          (served_ || (count(Voice::served) > 0 && mesh.told_at >= mesh.no_survivor_until));
     ready_ = firm_ || nobody_missing || survivor || kept_ || back_together(mesh, shard);
     if (firm_ || (ready_ && count(Voice::served) > 0)) served_ = true;
     if (!firm_) return;

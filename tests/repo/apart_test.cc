@@ -37,3 +37,27 @@ TEST_CASE("a node that stood still for longer than its grace does not answer as 
     // A machine that was suspended for some minutes wakes up with all it knew, and none of it is true.
     survives(stood_still);
 }
+
+TEST_CASE("of four nodes an owner leaves while another is cut off: the new owner does not take the third one's word") {
+    // Seed 68466: they were a mesh of three then, where a survivor's word is taken. It had missed the tag.
+    Net net(1);
+    for (std::uint64_t n = 0; n < 4; ++n) net.start(n);
+    net.run_for(2s);
+    std::vector<std::uint64_t> owners;
+    for (std::uint64_t n = 0; n < 4; ++n) {
+        if (std::ranges::count(net.at(0).core->owners("app"), node_id(n)) > 0) owners.push_back(n);
+    }
+    const std::uint64_t leaves = owners[0], has = owners[1], missed = owners[2];
+    net.at(missed).disk_fails = true;
+    REQUIRE(net.put(has, "app", {set("t/v", "x")}).has_value());
+    net.run_for(100ms);
+    net.at(missed).disk_fails = false;
+    for (std::uint64_t n = 0; n < 4; ++n) net.cut.insert({node_id(n), node_id(has)});
+    net.kill(leaves);
+    net.declare(leaves, MemberState::left);
+    net.run_for(5s);
+    CHECK(net.value(missed, "app", "t/v").starts_with("!"));
+    net.cut.clear();
+    net.run_for(3s);
+    CHECK(net.value(missed, "app", "t/v") == "x");
+}
