@@ -286,6 +286,7 @@ class Download {
     Instant stored_at_;
     Instant alive_at_;  // last progress, or a source in sight
     Instant alive_checked_;
+    bool source_in_sight_ = false;  // at that check
     Instant tried_again_{};  // for a client that came while there was no source
     Instant wake_ = Instant::never();
     Instant next_lookup_ = Instant::never();

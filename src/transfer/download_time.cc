@@ -1,5 +1,6 @@
 // What falls due with time alone, and when to wake next.
 #include <algorithm>
+#include <utility>
 
 #include "base/mutant.h"
 #include "transfer/download.h"
@@ -45,7 +46,11 @@ void Download::tick(Instant now, Outbox& out) {
     if (now >= alive_checked_ + 250ms) {
         alive_checked_ = now;
         measure_round_trip();
-        if (has_source(now) || mutant(Mutant::download_never_given_up)) alive_at_ = now;
+        // A source counts when it is seen twice running: one that takes its word back when asked was none.
+        const bool in_sight = has_source(now);
+        const bool was_in_sight = std::exchange(source_in_sight_, in_sight);
+        if ((in_sight && was_in_sight) || mutant(Mutant::download_never_given_up)) alive_at_ = now;
+        if (in_sight) return;
         // The try for a new client has its time; but clients may come without end.
         const Duration patience = context_.options.no_source_timeout;
         if (now >= std::clamp(tried_again_ + kAnswerWithin, alive_at_ + patience, alive_at_ + 2 * patience)) {

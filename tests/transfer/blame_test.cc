@@ -312,6 +312,24 @@ TEST_CASE("downloaders that come and go with a chunk whose links nobody gives ke
     CHECK(rig.all<Failed>().size() == 1);
 }
 
+TEST_CASE("a node that offers a chunk again and again and has it not when asked keeps no download for ever") {
+    // Seed 68744: it counted as a source for one round trip, and the time without a source began anew.
+    CoreRig rig;
+    rig.start();
+    ChunkMap first(rig.grid.count());
+    first.set(0);
+    for (int time = 0; time < 20 && rig.all<Failed>().empty(); ++time) {
+        rig.core.on_message(rig.now, node(1), wire::Interest{rig.digest, rig.grid.blob_size(), 0, 0}, rig.out);
+        rig.map(1, rig.grid.blob_size(), first);
+        rig.wait(100ms);
+        REQUIRE(rig.all<FetchChunk>().size() > static_cast<std::size_t>(time));
+        rig.core.on_message(rig.now, node(1), wire::NotHere{rig.all<FetchChunk>().back().request, rig.digest, false},
+                            rig.out);
+        rig.wait(600ms);
+    }
+    CHECK(rig.all<Failed>().size() == 1);
+}
+
 TEST_CASE("links between chunks that were here before are not handed on as this node's own") {
     // Seed 52241: a forged one was never tried, the blob was right, and this node was named for the liar's chain.
     for (const bool resumed : {false, true}) {
