@@ -195,7 +195,8 @@ void Invariants::check_catalog(SimNode& node) {
     for (const BlobTruth& blob : clients_.blobs()) {
         const auto info = node.store().find(blob.digest);
         if (!info) continue;
-        if (info->size != blob.bytes.size()) world_.broken("a blob is listed with another size");
+        // What a loss of power has left of a copy is listed as it is, and hashed before anybody gets it.
+        if (info->verified && info->size != blob.bytes.size()) world_.broken("a blob is listed with another size");
         if (node.fs().size_of(blob_path(blob.digest)) == info->size) continue;
         world_.broken("node " + std::to_string(node.index()) + " lists " + blob.digest.brief() +
                       " and has no such file");
@@ -209,6 +210,7 @@ void Invariants::check_durable(std::size_t index) {
         const auto promised = blob.durable_at.find(index);
         if (promised == blob.durable_at.end() || promised->second != node.disk_life()) continue;
         const auto info = node.store().find(blob.digest);
+        if (!info && handed_off_.contains(index) && on_some_disk(nodes_, blob.digest, blob.bytes.size())) continue;
         if (!info || info->size != blob.bytes.size()) {
             world_.broken("node " + std::to_string(index) + " acknowledged " + blob.digest.brief() +
                           " and came back without it");

@@ -26,6 +26,8 @@ class Invariants {
     [[nodiscard]] bool trusts_disk(std::size_t node) const { return !bad_disks_.contains(node); }
     /// For so long some nodes do not reach others, and a pull may be refused though a copy lives.
     void expect_trouble(Duration span);
+    /// What it acknowledged may be on another disk from now on.
+    void expect_handoff(std::size_t node) { handed_off_.insert(node); }
     /// Peers may blame it and be right.
     void expect_blame(std::size_t node) { liars_.insert(node); }
     /// Who deals no more with whom that did nothing wrong. Only while a chain is in doubt.
@@ -70,6 +72,7 @@ class Invariants {
     std::vector<Subject> subjects_;       // by number of the node, as of the last look
     std::unordered_map<NodeId, SimNode*> by_id_;  // those that run
     std::set<std::size_t> bad_disks_;
+    std::set<std::size_t> handed_off_;
     std::set<std::size_t> liars_;
     Instant calm_from_;
 };

@@ -84,6 +84,26 @@ TEST_CASE("a mesh of two is cut and a third joins one half: the other half has t
     CHECK_FALSE(mesh.world.failure());
 }
 
+TEST_CASE("the seed is off and the others move at once: each goes on alone; when it is back the last tag wins") {
+    SmallMesh mesh(1, 3);
+    REQUIRE(mesh.start_all());
+    mesh.tag(0, 1s);
+    mesh.clients.expect_old_answers();
+    for (const auto& node : mesh.nodes) node->power_cut();
+    for (const std::size_t i : {1, 2}) {
+        mesh.nodes[i]->move();
+        REQUIRE(start_beside(mesh, i, 0));
+    }
+    mesh.world.run_for(150s);
+    REQUIRE(mesh.nodes[1]->core().gossip().counts().alive == 0);
+    for (const std::size_t i : {1, 2}) mesh.tag(i, 1s);
+    REQUIRE(mesh.all_acknowledged());
+    REQUIRE(start_beside(mesh, 0, 0));
+    mesh.world.run_for(120s);
+    CHECK(mesh.seen() == 3);
+    CHECK_FALSE(mesh.world.failure());
+}
+
 TEST_CASE("both seeds are replaced at once and take a tag by themselves: the others find them, and it is seen") {
     SmallMesh mesh(1, 5);
     REQUIRE(mesh.start_all());

@@ -251,6 +251,22 @@ TEST_CASE("a full store gives up cached copies, no homes, and takes no more than
     survives(full_store_pulls);
 }
 
+TEST_CASE("a loss of power leaves a copy's name, none of its bytes and no row: its first client gets it from a peer") {
+    SmallMesh mesh(1, 3);
+    REQUIRE(mesh.start_all());
+    REQUIRE(mesh.push(0));
+    const BlobTruth& blob = mesh.clients.blobs()[0];
+    REQUIRE_FALSE(blob.bytes.empty());
+    SimNode& node = *mesh.nodes[3 - mesh.homes().back()];
+    node.power_cut();
+    REQUIRE(node.fs().open(blob_path(blob.digest), store::OpenMode::create_new));
+    REQUIRE(node.start({mesh.nodes[0]->gossip()}));
+    REQUIRE(node.store().find(blob.digest));
+    CHECK_FALSE(node.store().find(blob.digest)->verified);
+    CHECK(mesh.pull_all(node.index()));
+    CHECK_FALSE(mesh.world.failure());
+}
+
 TEST_CASE("a home cannot read its copy: it is fetched anew from the other one") {
     SmallMesh mesh(1, 3);
     REQUIRE(mesh.start_all());
@@ -287,6 +303,23 @@ TEST_CASE("a node leaves while another one restarts: it waits, and both others h
     REQUIRE(handoff.done());
     CHECK(mesh.homes() == std::vector<std::size_t>{1, 2});
     CHECK(mesh.nodes[restarts]->core().repo().holds(kStoryRepo, repo::tag_key("v1")));
+    CHECK_FALSE(mesh.world.failure());
+}
+
+TEST_CASE("a node has handed off, is killed and stays: its copies are cache and make room, and others have them") {
+    SmallMesh mesh(1, 3, 1);
+    REQUIRE(mesh.start_all());
+    REQUIRE(mesh.push(0));
+    SimNode& node = *mesh.nodes[0];
+    REQUIRE(node.core().hand_off());
+    mesh.world.run_for(5s);
+    REQUIRE(node.core().handoff().done());
+    node.crash();
+    node.store_max_bytes = 1;
+    REQUIRE(node.start({mesh.nodes[1]->gossip()}));
+    mesh.world.run_for(20s);
+    CHECK(node.store().totals().blob_bytes == 0);
+    for (const std::size_t i : {1, 2}) CHECK(mesh.pull_all(i));
     CHECK_FALSE(mesh.world.failure());
 }
 

@@ -138,6 +138,7 @@ void Striker::strike(Fault fault) {
         case Fault::leave:
             leaver_ = i;
             stage_.handed_off = true;
+            invariants_.expect_handoff(i);
             if (!node.hand_off([&clients = clients_, i] { return clients.pushing(i); })) break;
             leave_when_handed_off(i, node.life(), world_.now() + 30s);
             break;
@@ -208,6 +209,11 @@ void Striker::switch_off(Duration span, bool dies) {
     } else if (!node.gone()) {
         node.power_cut();
     }
+    // Without this seed, the other one and a third node that have both moved know of each other's old addresses alone.
+    world_.after(kDeadOwnerGrace, [this, i] {
+        const auto third = [](const auto& one) { return one->index() > 1 && one->moved(); };
+        if (i < 2 && nodes_[1 - i]->moved() && std::ranges::any_of(nodes_, third)) expect_old_answers();
+    });
     world_.after(span, [this, i, dies] {
         if (dies) {
             nodes_[i]->wipe();
