@@ -3,6 +3,7 @@
 No namespace has a name: each lives as long as a process that holds it, and all of these end with the test, also when
 that is killed. So nothing can be left behind. Needs root.
 """
+import contextlib
 import ctypes
 import os
 import signal
@@ -75,6 +76,16 @@ class CutMesh(Mesh):
         """The calling thread, the main one, and all that it starts from now on."""
         if LIBC.setns(descriptor, CLONE_NEWNET) != 0:
             raise Failure(f"setns: {os.strerror(ctypes.get_errno())}")
+
+    @contextlib.contextmanager
+    def on_machine_of(self, node):
+        """The test as a client on the node's own machine, which reaches it without a cable."""
+        with open(self.spaces[node.number - 1].path()) as there, open(self.hub.path()) as back:
+            self.enter(there.fileno())
+            try:
+                yield
+            finally:
+                self.enter(back.fileno())
 
     def make(self):
         number = len(self.nodes) + 1

@@ -149,8 +149,9 @@ def test_a_cable_is_pulled_and_put_back():
         mesh.unplug(alone)
         settled(rest, {"alive": 3, "dead": 1}, 40, "it is missed")
         until(lambda: members(alone)["alive"] == 1, "it misses the others", 40)
-        check(not try_push(ledger, alone, "cable/app0", "alone", rng.randbytes(1000)), "it promises nothing")
-        ask_all(alone, ledger, "alone")  # the right bytes, or 503
+        with mesh.on_machine_of(alone):
+            check(not try_push(ledger, alone, "cable/app0", "alone", rng.randbytes(1000)), "it promises nothing")
+            ask_all(alone, ledger, "alone")  # the right bytes, or 503
         for n in range(8):
             ok = try_push(ledger, rest[n % 3], f"cable/app{n}", "v2", rng.randbytes(1000), latest=True)
             check(ok, f"two of three owners are enough: cable/app{n}")
