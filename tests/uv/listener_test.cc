@@ -12,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "base/log.h"
 #include "uv/loop.h"
 #include "uv/timer.h"
 
@@ -94,6 +95,7 @@ TEST_CASE("out of descriptors the listener waits instead of spinning, then goes 
     });
     REQUIRE(listener);
     const Fd client = dial(listener->address());
+    log::warn("test.out_of_descriptors");  // UBSan needs a pipe to check a type that it has not met, as the log's are
     rlimit old{};
     getrlimit(RLIMIT_NOFILE, &old);
     rlimit none = old;

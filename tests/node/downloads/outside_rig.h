@@ -3,6 +3,7 @@
 #pragma once
 
 #include <algorithm>
+#include <memory>
 
 #include "node/downloads/first_hand.h"
 #include "tests/node/rig.h"
@@ -12,10 +13,13 @@ namespace fastreg::node::test {
 /// Sends what the test tells it to.
 struct FakeOrigin : Origin {
     struct Call : Fetch {
-        explicit Call(FakeOrigin& o) : owner(o) {}
-        ~Call() override { owner.receiver = nullptr; }
+        explicit Call(FakeOrigin& o) : owner(o), owner_lives(o.lives) {}
+        ~Call() override {
+            if (!owner_lives.expired()) owner.receiver = nullptr;
+        }
         void resume() override { owner.paused = false; }
         FakeOrigin& owner;
+        std::weak_ptr<void> owner_lives;  // a test may end it before the node that has this call
     };
     std::unique_ptr<Fetch> fetch(
         const Place&, const Digest&, std::uint64_t, std::uint64_t offset, Receiver& who) override {
@@ -46,6 +50,7 @@ struct FakeOrigin : Origin {
         return true;
     }
 
+    std::shared_ptr<void> lives = std::make_shared<bool>();
     Receiver* receiver = nullptr;
     std::vector<std::uint64_t> offsets;
     std::uint64_t at = 0;  // of the next byte
