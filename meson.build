@@ -31,18 +31,17 @@ add_project_arguments('-DFR_SHARDS=' + get_option('shards'), language: 'cpp')
 
 if get_option('b_sanitize') != 'none'
   add_project_arguments('-DFR_SANITIZED', language: 'cpp')  # tests take fewer seeds
-  if cpp.get_id() == 'clang'
-    # g++ is the compiler whose warnings are errors. For "unreachable" see below.
-    add_project_arguments('-Wno-error', '-fno-sanitize=unreachable', language: ['c', 'cpp'])
-  endif
+endif
+
+# std::stable_sort of libstdc++ 12 calls what the same library has deprecated, and clang blames the caller. g++ does
+# not, and keeps the warning.
+if cpp.get_id() == 'clang'
+  add_project_arguments('-Wno-deprecated-declarations', language: 'cpp')
 endif
 
 if get_option('fuzz')
   assert(cpp.get_id() == 'clang', 'fuzz: libFuzzer comes with clang; set CC=clang CXX=clang++')
-  # g++ is the compiler whose warnings are errors. toml++ 3.3 reaches an "unreachable" of its own when
-  # it looks at U+FB26..U+FEFE, and answers well all the same.
-  add_project_arguments('-fsanitize=fuzzer-no-link,address,undefined', '-Wno-error',
-                        '-fno-sanitize-recover=undefined', '-fno-sanitize=unreachable',
+  add_project_arguments('-fsanitize=fuzzer-no-link,address,undefined', '-fno-sanitize-recover=undefined',
                         language: ['c', 'cpp'])
   add_project_link_arguments('-fsanitize=address,undefined', language: ['c', 'cpp'])
 endif

@@ -153,8 +153,8 @@ Exit print_verified(const Invocation& invocation, const Json& result, const Cons
         console.out << pretty(result) << '\n';
         return clean && whole ? Exit::done : Exit::partly;
     }
-    std::size_t unread = 0;
-    if (!clean) unread = std::ranges::count_if(bad, [](const Json& row) { return !flag_at(row, {"damaged"}); });
+    const auto not_read = [](const Json& row) { return !flag_at(row, {"damaged"}); };
+    const std::size_t unread = clean ? 0 : static_cast<std::size_t>(std::ranges::count_if(bad, not_read));
     const std::string found = grouped(bad.size() - unread) + " damaged" +
                               (unread > 0 ? ", " + grouped(unread) + " could not be read" : "");
     console.out << counted(number_at(result, {"checked"}), "blob") << " read back, "

@@ -35,7 +35,7 @@ wire::LeaseReply Leases::answer(Instant now, const NodeId& asker, const wire::Le
     const LeaseBook::Verdict verdict = book_.judge(now, asker, ask.subject, ask.terms);
     reply.holder = verdict.holder;
     reply.told = verdict.word.told;
-    reply.told_for_ms = millis_of(verdict.word.lives);
+    reply.told_for_ms = static_cast<std::uint64_t>(millis_of(verdict.word.lives));
     reply.fence = verdict.fence;
     reply.covered = verdict.covered;
     return reply;
@@ -61,8 +61,8 @@ LeaseSaid Leases::said(const Question& question, const wire::LeaseReply& reply) 
 }
 
 void Leases::give_back(Instant now, const Digest& subject, const Terms& terms, Word word, Outbox& out) {
-    const std::uint64_t lives = std::clamp<std::int64_t>(millis_of(word.lives), 0, wire::kToldForMax);
-    const wire::LeaseAsk message{0, subject, true, word.told, lives, false, terms};
+    const auto lives = std::clamp<std::int64_t>(millis_of(word.lives), 0, wire::kToldForMax);
+    const wire::LeaseAsk message{0, subject, true, word.told, static_cast<std::uint64_t>(lives), false, terms};
     on_ask(now, mesh_.self, message, out);
     for (const auto& owner : mesh_.table.of(shard_of(subject))) {
         if (owner != mesh_.self && mesh_.table.reachable(owner)) out.emplace_back(Send{owner, message});

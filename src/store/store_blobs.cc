@@ -79,10 +79,10 @@ struct Store::Impl::Hashing {
     ChainBuilder hash;
 
     /// True: that was the end.
-    Result<bool> read_on(Shared& shared) {
-        const std::string path = shared.layout.blob(digest);
+    Result<bool> read_on(Shared& disk) {
+        const std::string path = disk.layout.blob(digest);
         if (!file) {
-            FR_TRY_ASSIGN(file, shared.fs.open(path, OpenMode::read));
+            FR_TRY_ASSIGN(file, disk.fs.open(path, OpenMode::read));
             FR_TRY_ASSIGN(const auto size, file->size());
             file->forget_cached(0, size);
         }

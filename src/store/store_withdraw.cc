@@ -191,7 +191,7 @@ void Store::Impl::end_garbage_again() {
         const auto [digest, size] = unended_.front();
         unended_.pop_front();
         ++in_flight_;  // waiting at the gate is work under way
-        gate_.enter(digest, [this, digest = digest, size = size] {
+        gate_.enter(digest, [this, digest, size] {
             const auto done = [this, digest] {
                 gate_.leave(digest);
                 ended();

@@ -42,7 +42,7 @@ std::string common_name_of(const X509* certificate) {
 
 struct Session::Impl {
     struct Free {
-        void operator()(SSL* ssl) const { SSL_free(ssl); }
+        void operator()(SSL* session) const { SSL_free(session); }
     };
 
     Impl(Role r, std::vector<Key> k) : role(r), keys(std::move(k)) {

@@ -6,14 +6,14 @@
 using namespace fastreg;
 
 TEST_CASE("the grid follows the published test vectors") {
-    constexpr std::uint64_t kMiB = 1ULL << 20U;
+    constexpr std::uint64_t kMebi = 1ULL << 20U;
     struct Vector {
         std::uint64_t size, chunk_size;
         ChunkIndex count;
     };
     for (const Vector v : {Vector{0, 128 << 10, 1}, Vector{1, 128 << 10, 1},
-                           Vector{64 * kMiB, 128 << 10, 512}, Vector{64 * kMiB + 1, 128 << 10, 513},
-                           Vector{1024 * kMiB, kMiB, 1024}, Vector{1ULL << 40U, 4 * kMiB, 262144}}) {
+                           Vector{64 * kMebi, 128 << 10, 512}, Vector{64 * kMebi + 1, 128 << 10, 513},
+                           Vector{1024 * kMebi, kMebi, 1024}, Vector{1ULL << 40U, 4 * kMebi, 262144}}) {
         const ChunkGrid grid(v.size);
         CAPTURE(v.size);
         CHECK(grid.chunk_size() == v.chunk_size);

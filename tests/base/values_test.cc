@@ -98,7 +98,7 @@ TEST_CASE("a chunk map finds and counts its bits at every word edge") {
 }
 
 TEST_CASE("two maps of one blob are compared word by word") {
-    for (const ChunkIndex count : {1, 64, 65, 200}) {
+    for (const ChunkIndex count : {1U, 64U, 65U, 200U}) {
         CAPTURE(count);
         ChunkMap mine(count);
         ChunkMap theirs(count);

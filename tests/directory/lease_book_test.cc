@@ -52,7 +52,7 @@ TEST_CASE("a new owner goes on from the fences that askers were told") {
 
 TEST_CASE("of two leases from a split every owner chooses the same") {
     // Else each holder could hear of the other one, and both would stop, or neither.
-    for (const std::uint64_t other_fence : {4, 5, 6}) {
+    for (const std::uint64_t other_fence : {4U, 5U, 6U}) {
         const Terms of_one{.fence = 5, .holds = true}, of_two{.fence = other_fence, .holds = true};
         Owner left, right;
         REQUIRE(left.grants(1, of_one));
@@ -140,7 +140,7 @@ TEST_CASE("beside the fetch in order there is one lease over a range, of chunks 
     Owner owner;
     Terms in_order{.fence = owner.ask(1).fence, .holds = true, .first = 10};
     REQUIRE(owner.grants(1, in_order));
-    for (const std::uint64_t asker : {1, 2}) {
+    for (const std::uint64_t asker : {1U, 2U}) {
         const auto behind = owner.ask(asker, {.first = 10, .end = 12});
         CHECK(behind.covered);
         CHECK(behind.holder == node_id(1));

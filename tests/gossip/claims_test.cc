@@ -22,7 +22,7 @@ TEST_CASE("claims end at the same table in whatever order they come") {
     Rng rng(3);
     for (int round = 0; round < 50; ++round) {
         Bench bench;
-        for (std::size_t n : {5, 6, 7, 8}) bench.meet(n);
+        for (std::size_t n : {5U, 6U, 7U, 8U}) bench.meet(n);
         rng.shuffle(claims);
         for (const auto& c : claims) bench.told(8, c);
         const Member* m = bench.core.find(id_of(5));

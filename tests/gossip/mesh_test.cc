@@ -154,7 +154,7 @@ TEST_CASE("a mesh of two notices that the other is gone") {
 
 TEST_CASE("the two halves of a healed partition are one mesh again within a minute") {
     // A switch came back: nobody restarts anything by hand.
-    for (const std::uint64_t seed : {8, 9, 10}) {
+    for (const std::uint64_t seed : {8U, 9U, 10U}) {
         Mesh mesh(seed);
         mesh.grow(60, 10s);
         mesh.split([](std::size_t n) { return n < 20 ? 1 : 2; });
@@ -262,7 +262,7 @@ TEST_CASE("a node that was set back to a snapshot is told so and comes back in a
             CAPTURE(moved);
             Mesh mesh(21);
             mesh.grow(10, 10s);
-            for (const BootEpoch epoch : {2, 3, 4}) {
+            for (const BootEpoch epoch : {2U, 3U, 4U}) {
                 mesh.kill(4);
                 mesh.boot(4, self_of(4, epoch), {0});
                 mesh.run(10s);

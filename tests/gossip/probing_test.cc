@@ -300,7 +300,7 @@ TEST_CASE("a node that was stopped does not take its own silence for the others'
     bench.core.on_deadline(bench.now, bench.out);
     CHECK(bench.sent<wire::PingRequest>().empty());  // the answer may be waiting, unread
     CHECK(bench.state(5) == MemberState::suspect);
-    for (const std::size_t n : {1, 2, 3, 4, 6}) CHECK(bench.state(n) == MemberState::alive);
+    for (const std::size_t n : {1U, 2U, 3U, 4U, 6U}) CHECK(bench.state(n) == MemberState::alive);
 }
 
 TEST_CASE("deadlines that are early or come twice do nothing") {

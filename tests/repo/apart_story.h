@@ -135,7 +135,7 @@ inline Broken met_one_of_two(std::uint64_t seed) {
     net.at(2).known.clear();
     net.start_knowing(2, [](const NodeId& other) { return other == node_id(0); });
     net.run_for(300ms);
-    for (const std::uint64_t n : {0, 1}) net.cut.insert({node_id(n), node_id(2)});
+    for (const std::uint64_t n : {0U, 1U}) net.cut.insert({node_id(n), node_id(2)});
     if (!put(1, "new")) return "the write is refused";
     net.cut.clear();
     const auto value = net.value(2, "app", Apart::kTag);

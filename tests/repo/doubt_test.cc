@@ -236,7 +236,7 @@ TEST_CASE("two owners were off together for days: in any order, with clocks minu
     constexpr std::int64_t kMinutes = 5LL * 60 * 1000;
     const std::array<std::array<std::int64_t, 3>, 4> clocks{
         {{0, 0, 0}, {kMinutes, -kMinutes, 0}, {-kMinutes, kMinutes, 0}, {0, kMinutes, -kMinutes}}};
-    for (const std::uint64_t nodes : {3, 5}) {
+    for (const std::uint64_t nodes : {3U, 5U}) {
         for (int order = 0; order < 4; ++order) {
             for (const auto& skews : clocks) {
                 CAPTURE(nodes);

@@ -438,7 +438,7 @@ TEST_CASE("a node that has met less than half of its mesh does not speak for it"
         });
     };
     node.tell(0, MemberState::alive);
-    for (const std::uint64_t n : {1, 2, 3}) node.tell(n, MemberState::dead);
+    for (const std::uint64_t n : {1U, 2U, 3U}) node.tell(n, MemberState::dead);
     node.tell(4, MemberState::alive);
     CHECK_FALSE(answers_newcomer());
     node.tell(1, MemberState::alive);

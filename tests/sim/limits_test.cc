@@ -20,7 +20,7 @@ TEST_CASE("of three nodes one missed a tag, one is away and one has a new disk: 
     mesh.network.split_off({0});
     mesh.tag(1, 1s);
     REQUIRE(mesh.all_acknowledged());
-    for (const std::size_t i : {1, 2}) mesh.nodes[i]->power_cut();
+    for (const std::size_t i : {1U, 2U}) mesh.nodes[i]->power_cut();
     mesh.nodes[2]->wipe();
     mesh.network.split_off({});
     REQUIRE(start_beside(mesh, 2, 0));
@@ -69,7 +69,7 @@ TEST_CASE("a node leaves while another is away: the one that is there has all, a
 
 TEST_CASE("a mesh of two is cut and a third joins one half: the other half has that half's tag after the cut") {
     SmallMesh mesh(1, 3);
-    for (const std::size_t i : {0, 1}) REQUIRE(start_beside(mesh, i, 0));
+    for (const std::size_t i : {0U, 1U}) REQUIRE(start_beside(mesh, i, 0));
     mesh.world.run_for(20s);
     mesh.tag(1, 1s);
     mesh.clients.expect_old_answers();
@@ -90,13 +90,13 @@ TEST_CASE("the seed is off and the others move at once: each goes on alone; when
     mesh.tag(0, 1s);
     mesh.clients.expect_old_answers();
     for (const auto& node : mesh.nodes) node->power_cut();
-    for (const std::size_t i : {1, 2}) {
+    for (const std::size_t i : {1U, 2U}) {
         mesh.nodes[i]->move();
         REQUIRE(start_beside(mesh, i, 0));
     }
     mesh.world.run_for(150s);
     REQUIRE(mesh.nodes[1]->core().gossip().counts().alive == 0);
-    for (const std::size_t i : {1, 2}) mesh.tag(i, 1s);
+    for (const std::size_t i : {1U, 2U}) mesh.tag(i, 1s);
     REQUIRE(mesh.all_acknowledged());
     REQUIRE(start_beside(mesh, 0, 0));
     mesh.world.run_for(120s);
@@ -110,11 +110,11 @@ TEST_CASE("both seeds are replaced at once and take a tag by themselves: the oth
     mesh.tag(2, 1s);
     mesh.clients.expect_old_answers();
     mesh.network.split_off({0, 1});
-    for (const std::size_t i : {0, 1}) {
+    for (const std::size_t i : {0U, 1U}) {
         mesh.nodes[i]->power_cut();
         mesh.nodes[i]->wipe();
     }
-    for (const std::size_t i : {0, 1}) REQUIRE(start_beside(mesh, i, 1 - i));
+    for (const std::size_t i : {0U, 1U}) REQUIRE(start_beside(mesh, i, 1 - i));
     mesh.world.run_for(35s);
     mesh.tag(0, 6s);
     REQUIRE(mesh.all_acknowledged());

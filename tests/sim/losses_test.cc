@@ -56,7 +56,7 @@ Broken pusher_is_lost_and_power_goes(std::uint64_t seed) {
     SmallMesh mesh(seed, 4);
     if (!mesh.start_all()) return "a node does not start";
     // What a disk was not waited for is not on it yet.
-    for (const std::size_t i : {1, 2, 3}) mesh.nodes[i]->executor().set_slow(true);
+    for (const std::size_t i : {1U, 2U, 3U}) mesh.nodes[i]->executor().set_slow(true);
     if (!mesh.push(0)) return "the push is not acknowledged";
     for (auto& node : mesh.nodes) node->power_cut();
     mesh.nodes[0]->wipe();
@@ -74,7 +74,7 @@ Broken power_goes_after_a_pull(std::uint64_t seed) {
     if (!mesh.start_all()) return "a node does not start";
     for (int image = 0; image < 4; ++image) {
         if (!mesh.push(0)) return "the push is not acknowledged";
-        for (const std::size_t i : {1, 2}) {
+        for (const std::size_t i : {1U, 2U}) {
             mesh.nodes[i]->executor().set_slow(true);
             if (!mesh.pull_all(i, 1ms)) return mesh.world.failure() ? mesh.world.failure() : "a node cannot pull";
             mesh.world.run_for(std::chrono::milliseconds(mesh.world.rng.below(40)));
@@ -94,18 +94,18 @@ Broken power_goes_during_a_pull(std::uint64_t seed) {
     mesh.clients.rush(0);  // one blob of 24 chunks, 3 MiB, which the others pull
     mesh.world.run_for(4s);
     for (int time = 0; time < 3 && !mesh.world.failure(); ++time) {
-        for (const std::size_t i : {1, 2}) {
+        for (const std::size_t i : {1U, 2U}) {
             if (!write_back_index(*mesh.nodes[i])) return "a disk does not write";
             mesh.nodes[i]->power_cut();
             if (!mesh.nodes[i]->start({mesh.nodes[0]->gossip()})) return "a node does not start again";
         }
         mesh.world.run_for(4s);
-        for (const std::size_t i : {1, 2}) {
+        for (const std::size_t i : {1U, 2U}) {
             mesh.clients.pull(i, 0, 0, mesh.clients.blobs()[0].bytes.size(), [](bool) {});
         }
         mesh.world.run_for(4s);
     }
-    for (const std::size_t i : {1, 2}) {
+    for (const std::size_t i : {1U, 2U}) {
         if (!mesh.pull_all_at_last(i) && !mesh.world.failure()) return "a node cannot pull after all";
     }
     return mesh.world.failure();
@@ -319,7 +319,7 @@ TEST_CASE("a node has handed off, is killed and stays: its copies are cache and 
     REQUIRE(node.start({mesh.nodes[1]->gossip()}));
     mesh.world.run_for(20s);
     CHECK(node.store().totals().blob_bytes == 0);
-    for (const std::size_t i : {1, 2}) CHECK(mesh.pull_all(i));
+    for (const std::size_t i : {1U, 2U}) CHECK(mesh.pull_all(i));
     CHECK_FALSE(mesh.world.failure());
 }
 
@@ -380,7 +380,7 @@ TEST_CASE("a copy is made although everybody was suspected of being dead when it
         INFO(seed);
         SmallMesh mesh(seed, 3);
         REQUIRE(mesh.start_all());
-        for (const std::size_t other : {1, 2}) {
+        for (const std::size_t other : {1U, 2U}) {
             mesh.network.block(0, other, true);
             mesh.network.block(other, 0, true);
         }
@@ -422,7 +422,7 @@ TEST_CASE("a tag that is written over one of a clock that is ahead is seen") {
 
 TEST_CASE("a blob whose three owners in the directory die together is found all the same") {
     // They keep their places for two minutes, and nobody else is told who has it: pulls were refused for so long.
-    for (const std::size_t count : {5, 24}) {
+    for (const std::size_t count : {5U, 24U}) {
         CAPTURE(count);
         SmallMesh mesh(1, count);
         REQUIRE(mesh.start_all());
@@ -456,7 +456,7 @@ TEST_CASE("a newcomer finds a blob whose homes take dead members for the owners 
     // Seed 93491: it is told of the living alone, and asked owners to whom nobody had announced anything.
     SmallMesh mesh(1, 5);
     const auto seed = mesh.nodes[0]->gossip();
-    for (const std::size_t i : {0, 1, 2, 3}) REQUIRE(mesh.nodes[i]->start({seed}));
+    for (const std::size_t i : {0U, 1U, 2U, 3U}) REQUIRE(mesh.nodes[i]->start({seed}));
     mesh.world.run_for(20s);
     REQUIRE(mesh.push(0));
     for (int count = 0; count < 40; ++count) {
@@ -464,7 +464,7 @@ TEST_CASE("a newcomer finds a blob whose homes take dead members for the owners 
         mesh.network.forge(0, 1, wire::Purpose::gossip, wire::encode(message));
     }
     mesh.world.run_for(50s);
-    for (const std::size_t i : {0, 1, 2, 3}) {  // and forget what they knew as owners
+    for (const std::size_t i : {0U, 1U, 2U, 3U}) {  // and forget what they knew as owners
         mesh.nodes[i]->crash();
         REQUIRE(mesh.nodes[i]->start({seed}));
         mesh.world.run_for(3s);
@@ -478,7 +478,7 @@ TEST_CASE("after meta.db was lost, cached copies are cached copies again and hom
     // All files counted as pushes for ever: none made room, and none was counted or copied as a home is.
     SmallMesh mesh(1, 4);
     REQUIRE(mesh.start_all());
-    for (const std::size_t i : {0, 1, 2}) REQUIRE(mesh.push(i));
+    for (const std::size_t i : {0U, 1U, 2U}) REQUIRE(mesh.push(i));
     REQUIRE(mesh.pull_all(0));
     SimNode& node = *mesh.nodes[0];
     const auto before = node.store().list();

@@ -353,7 +353,7 @@ void Network::break_link(const LinkKey& where, Duration after) {
         world.mix(a * 1000 + b);
         for (const auto& [end, other] : {std::pair{a, b}, std::pair{b, a}}) {
             tell(end, hosts_[end].life, 1us,
-                 [this, end = end, peer = hosts_[other].id, purpose = where.second](Host& host) {
+                 [this, end, peer = hosts_[other].id, purpose = where.second](Host& host) {
                      if (purpose == wire::Purpose::data) {
                          lost_data(end, peer);
                      } else {

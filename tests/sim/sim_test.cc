@@ -102,7 +102,7 @@ TEST_CASE("meshes keep their promises through every fault, and come right when t
 
 TEST_CASE("one seed is one run") {
     // Without this a failure could not be replayed.
-    for (const std::uint64_t seed : {3, 4}) {
+    for (const std::uint64_t seed : {3U, 4U}) {
         Counts counts;
         const Outcome first = run_seed(seed, counts, false);
         const Outcome second = run_seed(seed, counts, false);

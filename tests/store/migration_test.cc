@@ -12,8 +12,7 @@ namespace {
 constexpr Migration kSteps[] = {
     "CREATE TABLE tags(name TEXT PRIMARY KEY, digest TEXT NOT NULL) WITHOUT ROWID;",
     "ALTER TABLE tags ADD COLUMN pushed INTEGER NOT NULL DEFAULT 7;",
-    "CREATE TABLE repos(name TEXT PRIMARY KEY) WITHOUT ROWID;"
-    "INSERT INTO repos SELECT name || '/repo' FROM tags;",
+    "CREATE TABLE repos(name TEXT PRIMARY KEY) WITHOUT ROWID; INSERT INTO repos SELECT name || '/repo' FROM tags;",
 };
 constexpr std::span<const Migration> kAll(kSteps);
 constexpr std::int64_t kRows = 300;  // several pages

@@ -189,7 +189,7 @@ void SwarmSim::run(Duration limit) {
         events_.pop();
         run();
         if (stop_when && stop_when()) stop_when = nullptr;
-        const auto over = [this](const Node& node) {
+        const auto over = [](const Node& node) {
             return node.complete || node.dead || node.result.failed || node.result.completed;
         };
         while (first_open_ < nodes_.size() && over(*nodes_[first_open_])) ++first_open_;

@@ -54,7 +54,7 @@ Duration longest_wait(SwarmSim& sim, std::size_t reader, ChunkIndex first) {
 
 TEST_CASE("downloaders that start together meet through the only holder") {
     // Their owners in the directory hear of each other's askers only with the next batch.
-    for (const std::size_t nodes : {2, 3, 16}) {
+    for (const std::size_t nodes : {2U, 3U, 16U}) {
         SimOptions options;
         options.nodes = nodes;
         options.chunks = 57;
@@ -129,7 +129,7 @@ TEST_CASE("readers do not wait for the share of a whole copy behind a slow uplin
 TEST_CASE("a flash crowd gets a blob from a registry about as fast as from a node that has it" *
           doctest::test_suite("long")) {
     // One node fetches it, and all others wanted its newest chunk: 16 nodes took 6 times the bound, 32 more than 8.
-    for (const std::size_t nodes : {2, 16, 32}) {
+    for (const std::size_t nodes : {2U, 16U, 32U}) {
         for (const double registry : {0.5, 1.0, 5.0}) {  // times the speed of a link
             SimOptions options;
             options.nodes = nodes;
@@ -151,7 +151,7 @@ TEST_CASE("a flash crowd gets a blob from a registry about as fast as from a nod
 TEST_CASE("a node asks for no more than it may receive, and for all of that") {
     // Who shares a wire with others sets a limit; who waits for a blob wants what is left of it. What a busy node
     // refuses has not come, and counts for nothing.
-    for (const std::size_t nodes : {1, 8}) {
+    for (const std::size_t nodes : {1U, 8U}) {
         const auto pacer = std::make_shared<Pacer>();  // of all nodes together
         SimOptions options;
         options.nodes = nodes;
@@ -219,7 +219,7 @@ TEST_CASE("who reads the end of a blob gets it at once while a crowd takes the b
           doctest::test_suite("long")) {
     // The source offers its chunks in order: a reader of the last tenth waited until nine tenths had been offered. With
     // more nodes than the source has places, some of them are no neighbours of it.
-    for (const std::size_t nodes : {4, 16, 64}) {
+    for (const std::size_t nodes : {4U, 16U, 64U}) {
         for (std::uint64_t seed = 1; seed <= 3; ++seed) {
             SimOptions options;
             options.nodes = nodes;
@@ -241,7 +241,7 @@ TEST_CASE("a reader does not wait for the nodes that got a chunk first and pass 
     SimOptions options;
     options.blob_time = 8s;
     SwarmSim sim(options);
-    for (const std::size_t slow : {3, 9}) sim.fault(slow).uplink = 0.01;
+    for (const std::size_t slow : {3U, 9U}) sim.fault(slow).uplink = 0.01;
     for (std::size_t node = 1; node <= options.nodes; ++node) sim.add_reader(node);
     CHECK(seconds_of(longest_wait(sim, 1, 0)) < 3);  // the source alone gave such a chunk at its end, after 8 s
     CHECK(sim.ratios().p50 < 1.3);

@@ -108,7 +108,7 @@ void ManifestPush::check_parts() {
     open_ = parts.size();
     for (const auto& [key, part] : parts) {
         core_.read_rows(ask_.name.repository, repo::Query::one(key),
-                        [self = shared_from_this(), part = part](Result<std::vector<repo::Row>> rows, bool) {
+                        [self = shared_from_this(), part](Result<std::vector<repo::Row>> rows, bool) {
                             if (!rows) {
                                 self->on_part_checked(refusal(rows.error(), r::ErrorCode::manifest_blob_unknown));
                             } else {

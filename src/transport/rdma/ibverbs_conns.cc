@@ -167,7 +167,8 @@ Status IbVerbs::Impl::make_queue(Conn& conn, Role role) {
     OneDevice& handle = handles[conn.device];
     ibv_pd* pd = (role == Role::requester ? handle.landing_pd : handle.source_pd).get();
     conn.buffers = std::make_unique<MessageBuffers>(conn.sizes.receives + conn.sizes.sends);
-    conn.buffers_mr.reset(ibv_reg_mr(pd, conn.buffers->memory_, conn.buffers->bytes(), IBV_ACCESS_LOCAL_WRITE));
+    constexpr unsigned kAccess = IBV_ACCESS_LOCAL_WRITE;
+    conn.buffers_mr.reset(ibv_reg_mr(pd, conn.buffers->memory_, conn.buffers->bytes(), kAccess));
     if (!conn.buffers_mr) return verbs_failed("pinning the message buffers of an RDMA connection");
     const auto entries = static_cast<int>(conn.sizes.receives + conn.sizes.sends + 1);
     conn.cq.reset(ibv_create_cq(handle.context, entries, reinterpret_cast<void*>(conn.id),

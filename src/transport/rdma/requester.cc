@@ -22,28 +22,27 @@ Requester::Requester(LinkContext context, ConnId conn, NodeId peer, Instant now,
 // --- connecting --------------------------------------------------------------------------------
 
 void Requester::on_cm(Instant now, const CmEvent& event) {
-    using Type = CmEvent::Type;
     if (state_ == State::closing || state_ == State::gone) return;
     switch (event.type) {
-        case Type::address_resolved:
+        case CmEvent::Type::address_resolved:
             device_ = event.device;
             if (const Device& device = context_.verbs.devices()[device_]; !device.left_out.empty()) {
                 return close(now, "the RDMA device " + device.name + " is left out: " + device.left_out);
             }
             if (auto asked = context_.verbs.resolve_route(conn_); !asked) close(now, describe(asked.error()));
             return;
-        case Type::route_resolved: return on_route_resolved(now);
-        case Type::established: return on_established(now, event);
-        case Type::rejected: {
+        case CmEvent::Type::route_resolved: return on_route_resolved(now);
+        case CmEvent::Type::established: return on_established(now, event);
+        case CmEvent::Type::rejected: {
             const auto reject = wire::decode_rdma_reject(event.data);
             return close(now, reject && !reject->text.empty() ? "refused: " + reject->text : event.why);
         }
-        case Type::failed: return close(now, event.why);
-        case Type::disconnected:
+        case CmEvent::Type::failed: return close(now, event.why);
+        case CmEvent::Type::disconnected:
             return close(now, event.why, may_end(now));
-        case Type::port_down:
-        case Type::device_removed: return lose_device(now, event);
-        case Type::connect_request: return;
+        case CmEvent::Type::port_down:
+        case CmEvent::Type::device_removed: return lose_device(now, event);
+        case CmEvent::Type::connect_request: return;
     }
 }
 

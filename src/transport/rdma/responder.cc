@@ -31,19 +31,18 @@ void Responder::accept(Instant now, LinkLayer layer) {
 }
 
 void Responder::on_cm(Instant now, const CmEvent& event) {
-    using Type = CmEvent::Type;
     switch (event.type) {
-        case Type::established:
+        case CmEvent::Type::established:
             if (state_ == State::connecting) set_up(now);
             return;
-        case Type::disconnected: return close(now, event.why, may_end(now));  // the asker's idle links end so
-        case Type::rejected:
-        case Type::failed: return close(now, event.why);
-        case Type::port_down:
-        case Type::device_removed: return lose_device(now, event);
-        case Type::address_resolved:
-        case Type::route_resolved:
-        case Type::connect_request: return;
+        case CmEvent::Type::disconnected: return close(now, event.why, may_end(now));  // the asker's idle links end so
+        case CmEvent::Type::rejected:
+        case CmEvent::Type::failed: return close(now, event.why);
+        case CmEvent::Type::port_down:
+        case CmEvent::Type::device_removed: return lose_device(now, event);
+        case CmEvent::Type::address_resolved:
+        case CmEvent::Type::route_resolved:
+        case CmEvent::Type::connect_request: return;
     }
 }
 

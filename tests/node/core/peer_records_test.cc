@@ -12,7 +12,7 @@ using namespace fastreg::node;
 
 namespace {
 
-NodeId peer(int n) {
+NodeId numbered(int n) {
     NodeId id;
     id.bytes[0] = static_cast<std::byte>(n);
     return id;
@@ -25,8 +25,8 @@ repo::Memory memory() {
     memory.clock_ms = 1'700'000'000'123;
     memory.contact_ms = 1'700'000'000'100;
     memory.ran_ms = 1'700'000'000'050;
-    memory.told[peer(2)] = {1, 2, 3};
-    memory.told[peer(3)] = {wire::kRepoClockMaxMs, 0x0102030405, 1'700'000'000'000};
+    memory.told[numbered(2)] = {1, 2, 3};
+    memory.told[numbered(3)] = {wire::kRepoClockMaxMs, 0x0102030405, 1'700'000'000'000};
     memory.gaps = {{5, 9}, {1'600'000'000'000, 1'650'000'000'000}};
     memory.since[0] = 1;
     memory.since[4095] = 1'699'999'999'999;
@@ -35,7 +35,7 @@ repo::Memory memory() {
 
 repo::Memory read_back(const Bytes& value, BootEpoch last) {
     repo::Memory back;
-    decode_presence({peer(1), value}, last, back);
+    decode_presence({numbered(1), value}, last, back);
     return back;
 }
 
@@ -83,15 +83,15 @@ TEST_CASE("a record of a node's presence that is cut or wrong says nothing") {
     late.clock_ms = wire::kRepoClockMaxMs + 1;
     CHECK(read_back(encode_presence(late, kRun), kRun).clock_ms == 0);
     late = memory();
-    late.told[peer(2)].wall = wire::kRepoClockMaxMs + 1;
+    late.told[numbered(2)].wall = wire::kRepoClockMaxMs + 1;
     const auto back = read_back(encode_presence(late, kRun), kRun);
     CHECK(back.told.size() == 1);
-    CHECK(back.told.contains(peer(3)));
+    CHECK(back.told.contains(numbered(3)));
 }
 
 TEST_CASE("a peer is read back with the shards that it shares, but only those of the last run") {
     Member member;
-    member.id = peer(2);
+    member.id = numbered(2);
     member.name = "worker-2";
     member.zone = "rack 4";
     member.gossip = *Endpoint::parse("10.0.0.2:7946");
@@ -118,7 +118,7 @@ TEST_CASE("a peer is read back with the shards that it shares, but only those of
 }
 
 TEST_CASE("who is missed is dialled and owns nothing, and this node itself is no peer") {
-    const store::PeerRecord missed{peer(2), encode_missed({"worker-2", 90s, {"10.0.0.2", 7946}})};
+    const store::PeerRecord missed{numbered(2), encode_missed({"worker-2", 90s, {"10.0.0.2", 7946}})};
     CHECK_FALSE(decode_peer(missed).has_value());
     const auto back = decode_missed(missed);
     REQUIRE(back.has_value());
@@ -126,6 +126,6 @@ TEST_CASE("who is missed is dialled and owns nothing, and this node itself is no
     CHECK(back->missed == 90s + 1ms);  // 0 means that the record has none
     CHECK(back->gossip == Endpoint{"10.0.0.2", 7946});
     CHECK(back->epoch == 0);  // as older versions write it
-    CHECK(decode_missed({peer(2), encode_missed({"worker-2", 90s, {"10.0.0.2", 7946}, 5})})->epoch == 5);
-    CHECK_FALSE(decode_peer({peer(1), encode_presence(memory(), kRun)}).has_value());
+    CHECK(decode_missed({numbered(2), encode_missed({"worker-2", 90s, {"10.0.0.2", 7946}, 5})})->epoch == 5);
+    CHECK_FALSE(decode_peer({numbered(1), encode_presence(memory(), kRun)}).has_value());
 }

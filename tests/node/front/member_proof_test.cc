@@ -49,7 +49,7 @@ TEST_CASE("a request that a member passes on is taken, once") {
     Owner owner;
     const std::string field = field_for(proof_to(member_id(2), 1));
     CHECK(owner.admits(field));
-    for (const std::uint64_t later : {0, 1, 30'000, 60'000, 60'001, 3'600'000}) {
+    for (const std::uint64_t later : {0U, 1U, 30'000U, 60'000U, 60'001U, 3'600'000U}) {
         CHECK_FALSE(owner.admits(field, "PATCH", kTarget, kNow + later));
     }
     CHECK(owner.admits(field_for(proof_to(member_id(2), 2))));  // the same request with a nonce of its own

@@ -16,7 +16,7 @@ TEST_CASE("with descriptors enough every limit is what was configured") {
 }
 
 TEST_CASE("the shares never add up to more than there is") {
-    for (const std::uint64_t files : {256, 300, 1024, 4096, 65'536, 1'048'576}) {
+    for (const std::uint64_t files : {256U, 300U, 1024U, 4096U, 65'536U, 1'048'576U}) {
         const auto budget = share_files(files, {});
         REQUIRE(budget);
         const auto refused = budget->connections / 4;  // HttpServer

@@ -176,7 +176,7 @@ TEST_CASE("memory that others use leaves a blob its one connection") {
 TEST_CASE("a connection that breaks is made anew for what is missing of its stretch") {
     WideReader reader(20'000, 4);
     reader.registry.send(0, 10);
-    for (const std::size_t which : {2, 0}) {
+    for (const std::size_t which : {2U, 0U}) {
         reader.registry.send(which, 500);
         const std::uint64_t at = reader.registry.open[which]->at;
         reader.registry.fail_one(which);
