@@ -11,6 +11,7 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from harness import MANIFEST, Mesh, check, digest_of, equal, file_of, flip, rotten_home, run_cases, until  # noqa: E402
+from upstream import mirrored, pull  # noqa: E402
 
 MIB = 1 << 20
 
@@ -135,6 +136,21 @@ def test_a_reader_keeps_it_from_going():
         equal(in_use["readers"], 1, "readers")
         client.close()
         until(lambda: "in_use" not in why(node, digest).codes(), "it is let go")
+
+
+def test_what_is_mirrored_came_from_its_registry_or_from_who_fetched_it():
+    with mirrored(2) as (mesh, upstream):
+        layer = os.urandom(MIB)
+        manifest, _ = upstream.push_manifest("library/app", "v1", [layer])
+        for node in (mesh[1], mesh[2]):
+            pull(node, "library/app", "v1")
+        for digest in (manifest, digest_of(layer)):
+            trail = until_why(mesh[1], digest, "fetched_from_registry", "who fetched it says so")
+            trail.says("fetched_from_registry", "This node fetched it from its registry on ")
+            trail.lacks("pulled_from_peers", "source_not_known")
+        trail = until_why(mesh[2], digest_of(layer), "pulled_from_peers", "the other one names it")
+        trail.says("pulled_from_peers", "It came from node1 (")
+        trail.lacks("fetched_from_registry")
 
 
 def test_what_nobody_knows():

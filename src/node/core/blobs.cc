@@ -150,6 +150,7 @@ void Core::give_back_lease(const Digest& subject, directory::Word word, const di
 }
 
 void Core::on_mirrored(const Digest& digest, std::uint64_t size) {
+    parts_.note(digest, {.what = Happened::mirrored, .bytes = size});
     parts_.directory.on_have(parts_.now(), digest, size, directory::HolderKind::cache, parts_.directory_out);
     parts_.transfer.on_complete_blob(parts_.now(), digest, size, parts_.transfer_out);
     downloads_.came_whole(digest);

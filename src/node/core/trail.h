@@ -18,7 +18,8 @@ namespace fastreg::node {
 
 enum class Happened : std::uint8_t {
     pushed,       // by the client that `text` names
-    pulled,       // from peers, in `took`
+    pulled,       // in chunks, from peers or a registry, in `took`
+    mirrored,     // a manifest that this node fetched from its registry
     pull_failed,  // `code` and `text`: the error; `said`: by those that were asked
     evicted,      // made room
     collected,    // as garbage: no repository linked it

@@ -26,6 +26,7 @@ inline constexpr Code kUnverified = "not_verified_yet";
 inline constexpr Code kUnsynced = "not_synced_yet";
 inline constexpr Code kPushed = "pushed_by_client";
 inline constexpr Code kPulled = "pulled_from_peers";
+inline constexpr Code kFetched = "fetched_from_registry";
 inline constexpr Code kSourceForgotten = "source_not_known";
 inline constexpr Code kHealed = "healed";
 inline constexpr Code kHome = "home_here";

@@ -62,7 +62,15 @@ BlobFacts blob_facts(Core& core, const Digest& digest, std::uint64_t wall_ms) {
     blob.store_capacity = store.capacity();
     blob.store_evicts_above = store.evicts_above();
     blob.trail = core.trail(digest);
-    if (const auto* shares = core.downloads().sources(digest)) blob.sources = *shares;
+    if (const auto* shares = core.downloads().sources(digest)) {
+        for (const auto& share : *shares) {
+            if (share.node == core.gossip().self().id) {
+                blob.from_registry += share.bytes;
+            } else {
+                blob.sources.push_back(share);
+            }
+        }
+    }
     blob.download = core.transfer().explain(core.now(), digest);
     if (blob.download) blob.registry_rate = core.downloads().first_hand().rate_of(digest);
     blob.finishing = core.downloads().finishing(digest);

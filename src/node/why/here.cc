@@ -40,6 +40,15 @@ void why_from_whom(const BlobFacts& blob, Causes& causes) {
                          (blob.kept ? ", on " + moment(blob.kept->since_ms, blob.wall_ms) : std::string()) + ".")
             .with("at_ms", blob.kept ? blob.kept->since_ms : 0);
     }
+    const Event* fetched = blob.from_registry > 0 ? pulled : event_of(blob, Happened::mirrored);
+    if (fetched != nullptr) {
+        const std::uint64_t bytes = fetched == pulled ? blob.from_registry : fetched->bytes;
+        const std::string part = bytes < blob.info->size ? human_bytes(bytes) + " of it" : "it";
+        causes.plain(cause::kFetched, "This node fetched " + part + " from its registry on " +
+                                          moment(fetched->wall_ms, blob.wall_ms) + ".")
+            .with("at_ms", fetched->wall_ms)
+            .with("bytes", bytes);
+    }
     if (pulled != nullptr && !blob.sources.empty()) {
         causes.plain(cause::kPulled, "It came from " + listed(givers_in_words(blob)) + " on " +
                                          moment(pulled->wall_ms, blob.wall_ms) + ", in " +
@@ -47,7 +56,7 @@ void why_from_whom(const BlobFacts& blob, Causes& causes) {
             .with("at_ms", pulled->wall_ms)
             .with("took_ms", static_cast<std::uint64_t>(millis_of(pulled->took)))
             .with("from", giver_ids(blob));
-    } else if (pushed == nullptr && !blob.info->pushed) {
+    } else if (fetched == nullptr && pushed == nullptr && !blob.info->pushed) {
         causes.plain(cause::kSourceForgotten,
                      "Who sent it is not remembered: it came before the last start of this node, or very many others "
                      "came since.");

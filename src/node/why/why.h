@@ -102,7 +102,8 @@ struct BlobFacts {
     std::size_t older_copies = 0;                   // cached copies that would go before this one
     std::uint64_t store_used = 0, store_capacity = 0, store_evicts_above = 0;
     std::vector<Event> trail;
-    std::vector<transfer::SourceShare> sources;     // of the last pull
+    std::vector<transfer::SourceShare> sources;     // of the last pull: the peers
+    std::uint64_t from_registry = 0;                // and the bytes of it that this node fetched from its registry
     std::optional<store::PartialInfo> partial;      // that nobody fills now
     std::optional<transfer::DownloadView> download;
     std::uint64_t registry_rate = 0;                // bytes a second that its registry gives at most; 0: no limit
