@@ -16,7 +16,7 @@ TEST_CASE("a withdrawn blob is named no more") {
     CHECK(names(net.look_up(2, blob(1)), 1));
     net.gone(1, blob(1));
     net.run_for(200ms);
-    for (std::uint64_t n : {0, 2, 3, 4}) CHECK(net.look_up(n, blob(1)).holders.empty());
+    for (std::uint64_t n : {0U, 2U, 3U, 4U}) CHECK(net.look_up(n, blob(1)).holders.empty());
 }
 
 TEST_CASE("a dead node's blobs vanish at once, and come back with it") {
@@ -27,7 +27,7 @@ TEST_CASE("a dead node's blobs vanish at once, and come back with it") {
     net.have(1, blob(1), HolderKind::cache);
     net.run_for(200ms);
     net.declare(1, MemberState::dead);
-    for (std::uint64_t n : {2, 3, 4}) CHECK_FALSE(names(net.look_up(n, blob(1)), 1));
+    for (std::uint64_t n : {2U, 3U, 4U}) CHECK_FALSE(names(net.look_up(n, blob(1)), 1));
 
     // It was alive all the time and refutes: nobody needs to restart anything. Once it had been away for so long that
     // nobody counted it as a member any more, its blobs stayed unnamed for minutes.
@@ -35,7 +35,7 @@ TEST_CASE("a dead node's blobs vanish at once, and come back with it") {
     SUBCASE("after minutes") { net.run_for(200s); }
     net.declare(1, MemberState::alive);
     net.run_for(3s);
-    for (std::uint64_t n : {0, 2, 3, 4}) CHECK(names(net.look_up(n, blob(1)), 1));
+    for (std::uint64_t n : {0U, 2U, 3U, 4U}) CHECK(names(net.look_up(n, blob(1)), 1));
 }
 
 TEST_CASE("what an older life of a node said is void") {
@@ -51,7 +51,7 @@ TEST_CASE("what an older life of a node said is void") {
     CHECK_FALSE(names(net.look_up(2, blob(1)), 1));
     net.have(1, blob(2), HolderKind::cache);
     net.run_for(3s);
-    for (std::uint64_t n : {0, 2, 3, 4}) {
+    for (std::uint64_t n : {0U, 2U, 3U, 4U}) {
         CHECK_FALSE(names(net.look_up(n, blob(1)), 1));
         CHECK(names(net.look_up(n, blob(2)), 1));
     }
@@ -75,7 +75,7 @@ TEST_CASE("a wrong hint is withdrawn for everybody, by the word of the holder") 
     REQUIRE(names(net.look_up(4, missing), 1));
     net.wrong_hint(3, missing, 1);
     net.run_for(50ms);
-    for (std::uint64_t n : {0, 3, 4, 5}) {
+    for (std::uint64_t n : {0U, 3U, 4U, 5U}) {
         CAPTURE(n);
         const auto found = net.look_up(n, missing);
         CHECK_FALSE(names(found, 1));
@@ -99,7 +99,7 @@ TEST_CASE("one member that lies about a holder hides it from nobody, and three f
             CHECK(names(net.look_up(5, blob(i)), 1));
         }
     }
-    for (std::uint64_t liar : {2, 3, 4}) net.wrong_hint(liar, blob(0), 1);
+    for (std::uint64_t liar : {2U, 3U, 4U}) net.wrong_hint(liar, blob(0), 1);
     net.run_for(50ms);
     CHECK(names(net.look_up(5, blob(0)), 1));
     CHECK(names(net.look_up(7, blob(0)), 1));
@@ -117,7 +117,7 @@ TEST_CASE("a holder that insists on a blob it does not give is dropped by the wo
     for (const auto& [id, node] : net.nodes) {
         if (id != node_id(1)) net.cut.insert({node_id(1), id});  // nobody hears it
     }
-    for (std::uint64_t n : {3, 4}) net.wrong_hint(n, blob(1), 1);
+    for (std::uint64_t n : {3U, 4U}) net.wrong_hint(n, blob(1), 1);
     net.run_for(20ms);
     CHECK(names(net.look_up(7, blob(1)), 1));
     net.wrong_hint(5, blob(1), 1);
@@ -216,6 +216,20 @@ TEST_CASE("a new owner says not yet until it has copied the shard, and askers he
     }
 }
 
+TEST_CASE("an owner that cannot copy its shard yet does not say that nobody holds a blob") {
+    // Homes and `why` take an authoritative "nobody" at its word.
+    Net net(7);
+    for (std::uint64_t n = 0; n < 2; ++n) net.start(n);
+    net.run_for(3s);
+    for (std::uint64_t n = 0; n < 2; ++n) net.cut.insert({node_id(n), node_id(2)});
+    net.start(2);
+    CHECK_FALSE(net.look_up(2, blob(1)).authoritative);
+    net.cut.clear();
+    net.run_for(30s);
+    for (std::uint64_t n = 0; n < 2; ++n) net.cut.insert({node_id(n), node_id(2)});
+    CHECK(net.look_up(2, blob(1)).authoritative);
+}
+
 TEST_CASE("a restarted mesh of three does not wait for itself") {
     // All owners are new and would say "not yet" to each other for ever.
     Net net(8);
@@ -254,6 +268,27 @@ TEST_CASE("what an owner lost of a holder comes back by the next comparison, and
     std::size_t in_shard = 0;
     for (std::uint64_t i = 0; i < 2'000; ++i) in_shard += shard_of(blob(i)) == shard_of(blob(7)) ? 1 : 0;
     CHECK(net.at(0).core->stats().entries_sent == sent + in_shard);
+}
+
+TEST_CASE("an owner has as many blobs of a holder as it should, but not the right ones: the hash tells") {
+    Net net(42);
+    for (std::uint64_t n = 0; n < 3; ++n) net.start(n);
+    net.run_for(3s);
+    net.have(0, blob(0), HolderKind::cache);
+    net.run_for(5s);
+    std::uint64_t other = 1;
+    while (shard_of(blob(other)) != shard_of(blob(0))) ++other;
+    const auto known = [&](std::uint64_t n) { return !net.at(1).core->named(net.now, blob(n)).empty(); };
+    const wire::Announce::Entry gone{blob(0), 0, HolderKind::cache, HolderKind::none};
+    const wire::Announce::Entry instead{blob(other), 1000, HolderKind::none, HolderKind::cache};
+    for (std::uint64_t seq = 1; known(0); ++seq) {
+        REQUIRE(seq < 1'000);
+        net.hear(node_id(1), 0, wire::Announce{77, net.at(0).member.boot_epoch, seq, {}, {gone, instead}});
+    }
+    REQUIRE(known(other));
+    net.run_for(1000s);
+    CHECK(known(0));
+    CHECK_FALSE(known(other));
 }
 
 TEST_CASE("an owner that has enough holders of a blob says so, and is not told again") {
@@ -555,7 +590,7 @@ TEST_CASE("a holder that was taken for dead misses the word of it and compares o
     net.start(0);
     net.start(1);
     REQUIRE(shard_of(blob(1)) != shard_of(blob(2)));
-    for (const std::uint64_t n : {1, 2}) net.have(0, blob(n), HolderKind::home);
+    for (const std::uint64_t n : {1U, 2U}) net.have(0, blob(n), HolderKind::home);
     net.run_for(1s);
     Member dead = net.at(0).member;
     dead.state = MemberState::dead;
@@ -566,7 +601,7 @@ TEST_CASE("a holder that was taken for dead misses the word of it and compares o
     net.cut.clear();
     net.hear(node_id(0), 1, wire::WrongHint{blob(1), node_id(0)});
     net.run_for(10s);
-    for (const std::uint64_t n : {1, 2}) CHECK(net.at(1).core->named(net.now, blob(n)).size() == 1);
+    for (const std::uint64_t n : {1U, 2U}) CHECK(net.at(1).core->named(net.now, blob(n)).size() == 1);
     const auto frames = net.frames;
     net.run_for(100s);
     CHECK(net.frames == frames);  // and no more than that

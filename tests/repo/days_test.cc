@@ -12,7 +12,7 @@ using namespace fastreg::repo::test;
 
 TEST_CASE("a tag that was deleted while a node was away for days does not come back with it") {
     // The tombstone is gone: nothing that the others have says that the tag was there.
-    for (const std::uint64_t nodes : {2, 3, 5}) {
+    for (const std::uint64_t nodes : {2U, 3U, 5U}) {
         for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(2); ++seed) {
             CAPTURE(nodes);
             CAPTURE(seed);
@@ -34,6 +34,24 @@ TEST_CASE("a tag that was deleted while a node was away for days does not come b
             CHECK(net.at(away).core->stats().shards_copying == 0);
         }
     }
+}
+
+TEST_CASE("eight whole days away, of which the others keep the tombstone for seven" * doctest::test_suite("long")) {
+    Options options = short_memory();
+    options.tombstone_keep_ms = Options{}.tombstone_keep_ms;
+    Days days(1, 3, options);
+    auto& net = days.net;
+    net.run_for(1h);  // a row of the last hour before it goes would come back (decision 20)
+    const auto away = days.owners[0];
+    days.goes(away);
+    net.run_for(200s);
+    days.remove();
+    net.run_for(7 * 24h - 1h);
+    REQUIRE(days.anywhere(kGone));  // its tombstone
+    net.run_for(25h);
+    REQUIRE_FALSE(days.anywhere(kGone));
+    net.start(away);
+    days.deleted_stays_deleted();
 }
 
 TEST_CASE("who joined while a node was away for days is not given what was deleted" * doctest::test_suite("long")) {
@@ -63,7 +81,7 @@ TEST_CASE("who joined while a node was away for days is not given what was delet
 
 TEST_CASE("a mesh that was switched off for days has all that it had" * doctest::test_suite("long")) {
     // Nobody was there to delete anything, and nobody's rows are worth less than those of another.
-    for (const std::uint64_t nodes : {3, 5}) {
+    for (const std::uint64_t nodes : {3U, 5U}) {
         for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(4); ++seed) {
             CAPTURE(nodes);
             CAPTURE(seed);

@@ -140,6 +140,14 @@ TEST_CASE("clients by TLS 1.2 and 1.3 see the certificate, and both ends talk") 
     }
 }
 
+TEST_CASE("what a registry's client may, a member may not: TLS 1.2 is refused on the links of the mesh") {
+    Session server(Role::server, {Key{"a", {}}});
+    Client client(TLS1_2_VERSION);
+    const Status met = client.meet(server);
+    REQUIRE_FALSE(met);
+    CHECK(describe(met.error()).find("unsupported protocol") != std::string::npos);
+}
+
 TEST_CASE("a client older than TLS 1.2 is refused") {
     const Paper mine("registry");
     const std::string chain = mine.shown();
