@@ -134,6 +134,8 @@ class Download {
     [[nodiscard]] bool few_sources() const;
     [[nodiscard]] bool useful(const Neighbour& neighbour) const;
     [[nodiscard]] bool has_source(Instant now) const;
+    /// Of any missing chunk in the range.
+    [[nodiscard]] bool has_source_of(Instant now, ChunkPicker::Range range) const;
     [[nodiscard]] std::size_t sources() const;
 
     // download_maps.cc
@@ -217,6 +219,8 @@ class Download {
     void let_go(Outbox& out);
     [[nodiscard]] bool in_window(ChunkIndex chunk) const;
     void doubt_passed();
+    /// heads() of a blob that passes through, else nothing. What was let go is missing again, and of no use.
+    [[nodiscard]] std::vector<ChunkIndex> heads_passing() const;
 
     // download_readers.cc
     void report_progress(Outbox& out);

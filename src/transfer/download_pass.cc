@@ -71,6 +71,8 @@ bool Download::in_window(ChunkIndex chunk) const {
     });
 }
 
+std::vector<ChunkIndex> Download::heads_passing() const { return window_ > 0 ? heads() : std::vector<ChunkIndex>{}; }
+
 bool Download::ask_passing(Instant now, const std::vector<Choice>& peers, Outbox& out) {
     if (peers.empty()) return false;
     const ChunkIndex end = trust_.usable_end();

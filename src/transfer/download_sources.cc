@@ -132,16 +132,27 @@ bool Download::few_sources() const {
 }
 
 bool Download::useful(const Neighbour& neighbour) const {
-    return neighbour.complete || neighbour.has.has_beyond(have_);
+    if (neighbour.complete) return true;
+    const std::vector<ChunkIndex> waited_for = heads_passing();
+    if (waited_for.empty()) return neighbour.has.has_beyond(have_);
+    return std::ranges::any_of(waited_for, [&](ChunkIndex head) { return neighbour.has.has(head); });
 }
 
 bool Download::has_source(Instant now) const {
+    const std::vector<ChunkIndex> waited_for = heads_passing();
+    if (waited_for.empty()) return has_source_of(now, {0, grid_.count()});
+    // For each: readers that begin anew, and have sources, would keep one that has none waiting for ever.
+    return std::ranges::all_of(waited_for, [&](ChunkIndex head) { return has_source_of(now, {head, head + 1}); });
+}
+
+bool Download::has_source_of(Instant now, ChunkPicker::Range range) const {
     // Who has a chunk has its links, and those that come count as progress. One that tells only of chunks that still
     // need them may just say so; a whole copy alone has a reason to be late.
     const auto only_words = [&](const NodeId& node, const Neighbour& neighbour) {
         const bool late = neighbour.owes_links(now, time_to_hash(size_.value_or(0)));
         if (neighbour.complete && !late && trust_.may_give(node, true)) return false;
-        for (ChunkIndex i = neighbour.has.first_set(); trust_.usable(i); i = neighbour.has.first_set(i + 1)) {
+        const ChunkMap& has = neighbour.has;
+        for (ChunkIndex i = has.first_set(range.first); i < range.end && trust_.usable(i); i = has.first_set(i + 1)) {
             if (!have_.has(i)) return false;
         }
         return true;
@@ -149,7 +160,7 @@ bool Download::has_source(Instant now) const {
     return std::ranges::any_of(swarm_.all(), [&](const auto& entry) {
         const Peer* peer = context_.find_peer(entry.first);
         if (peer != nullptr && (peer->on_probation() || peer->quarantined(now))) return false;
-        return entry.second.answered && useful(entry.second) && !only_words(entry.first, entry.second);
+        return entry.second.answered && !only_words(entry.first, entry.second);
     });
 }
 

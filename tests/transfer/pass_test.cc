@@ -208,3 +208,49 @@ TEST_CASE("who was given chunks of a chain that proves wrong is told, though the
     REQUIRE(rig.all<Unverify>().size() == 1);
     CHECK(rig.all<Unverify>()[0].chunks == std::vector<ChunkIndex>{1});  // chunk 0 has the same links in both
 }
+
+TEST_CASE("downloaders that have only what has passed through keep no reader waiting for ever") {
+    // Seeds 30996, 83736, 85383, 93752: nobody gave the last chunk, and those that failed for lack of it, began anew and
+    // had all others counted as sources, for what was let go is missing again.
+    Passing rig(8);
+    ChunkMap all_but_last(8, true);
+    all_but_last.clear(7);
+    rig.map(1, rig.grid.blob_size(), all_but_last);
+    REQUIRE(rig.read_on(0, rig.grid.blob_size()) == 7 * kChunkSizeMin);
+    bool others_come = false;
+    SUBCASE("it is the only one") {}
+    SUBCASE("others come, get what there is, and go") { others_come = true; }
+
+    for (int second = 0; second < 12 && rig.all<Failed>().empty(); ++second) {
+        if (others_come) {
+            const std::size_t before = rig.all<Have>().size();
+            rig.core.add_reader(rig.now, rig.digest, 2, 0, rig.grid.blob_size(), rig.out);
+            rig.read_on(7 * kChunkSizeMin, rig.grid.blob_size());
+            REQUIRE(rig.all<Have>().size() > before);
+            rig.core.drop_reader(rig.now, rig.digest, 2, rig.out);
+        }
+        rig.wait(1s);
+    }
+
+    REQUIRE(rig.all<Failed>().size() == 1);
+    CHECK(rig.all<Failed>()[0].error.code == Errc::unavailable);
+}
+
+TEST_CASE("a slow reader of what has passed through before is not given up while its chunks have a source") {
+    Passing rig(40);
+    ChunkMap all_but_last(40, true);
+    all_but_last.clear(39);
+    rig.map(1, rig.grid.blob_size(), all_but_last);
+    rig.read_on(0, 30 * kChunkSizeMin);
+    rig.core.add_reader(rig.now, rig.digest, 2, 0, rig.grid.blob_size(), rig.out);
+    rig.core.drop_reader(rig.now, rig.digest, kReader, rig.out);
+
+    for (ChunkIndex chunk = 1; chunk < 25; ++chunk) {
+        rig.core.move_reader(rig.now, rig.digest, 2, chunk * kChunkSizeMin, rig.out);
+        rig.read_on(0, 0);
+        rig.wait(1s);
+    }
+
+    CHECK(rig.all<Failed>().empty());
+    CHECK(rig.core.verified_run(rig.digest, 24 * kChunkSizeMin) > 24 * kChunkSizeMin);
+}
