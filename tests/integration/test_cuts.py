@@ -4,6 +4,8 @@ What both sides can serve they serve, what cannot be promised is refused, and af
 """
 import concurrent.futures
 import contextlib
+import itertools
+import json
 import os
 import random
 import signal
@@ -77,23 +79,35 @@ def ask_all(node, ledger, words):
     return sum(answers), len(answers) - sum(answers)
 
 
-def push_all(ledger, node, count, tag, rng):
-    """Which of so many repositories took a tag from a push at the node; all at once."""
-    layers = [rng.randbytes(1000) for _ in range(count)]
-    with concurrent.futures.ThreadPoolExecutor(count) as pool:
-        taken = list(pool.map(lambda n: try_push(ledger, node, f"cut/app{n}", tag, layers[n], latest=True),
-                              range(count)))
-    return {n for n in range(count) if taken[n]}
+def push_all(ledger, node, repos, tag, rng):
+    """Which of the repositories took a tag from a push at the node; all at once."""
+    layers = {repo: rng.randbytes(1000) for repo in repos}
+    with concurrent.futures.ThreadPoolExecutor(len(repos)) as pool:
+        taken = list(pool.map(lambda repo: try_push(ledger, node, repo, tag, layers[repo], latest=True), repos))
+    return {repo for repo, took in zip(repos, taken) if took}
+
+
+def repos_of(half, count):
+    """Names of repositories that have two of their three owners in it: owners go by the nodes' ids, which are drawn."""
+    def owners(repo):
+        causes = json.loads(half[0].cli("why", f"{repo}:v1", "--json", code=4).stdout)
+        return next(cause["owners"] for cause in causes if "owners" in cause)
+    names = {f"node{node.number}" for node in half}
+    repos = (f"cut/app{n}" for n in range(500))
+    return list(itertools.islice((repo for repo in repos if len(names.intersection(owners(repo))) >= 2), count))
 
 
 def test_a_mesh_in_two_halves_and_whole_again():
     """Each half goes on with what it has; no repository takes writes in both; then there is one mesh in a minute."""
-    repos = 12
     with CutMesh(5) as mesh:
         ledger, rng = Ledger(), random.Random(SEED)
-        for n in range(repos):
-            check(try_push(ledger, mesh[1 + n % 5], f"cut/app{n}", "v1", rng.randbytes(50 * KIB), latest=True), "calm")
         left, right = mesh.nodes[:3], mesh.nodes[3:]
+        until(lambda: all(node.get("/readyz").status == 200 for node in mesh.nodes), "all are ready")
+        of_left, of_right = repos_of(left, 6), repos_of(right, 6)
+        repos = of_left + of_right
+        equal(len(set(repos)), 12, "repositories")
+        for n, repo in enumerate(repos):
+            check(try_push(ledger, mesh[1 + n % 5], repo, "v1", rng.randbytes(50 * KIB), latest=True), "calm")
         cut = time.monotonic()
         mesh.split(left, right)
         for node in (left[0], right[0]):  # before anybody was missed
@@ -108,8 +122,8 @@ def test_a_mesh_in_two_halves_and_whole_again():
         # Each half speaks for all repositories when the others' grace is over: that is another story.
         check(time.monotonic() - cut < 115, f"{time.monotonic() - cut:.0f} s after the cut")
         check(taken[0] | taken[1], "one of the halves has two of the three owners of some repository")
-        check(not taken[0] & taken[1], f"taken in both halves: cut/app{taken[0] & taken[1]}")
-        print(f"  of {repos} repositories {len(taken[0])} took a push on the left, {len(taken[1])} on the right")
+        check(taken[0] <= set(of_left) and taken[1] <= set(of_right), f"taken without two owners: {taken}")
+        print(f"  of {len(repos)} repositories {len(taken[0])} took a push on the left, {len(taken[1])} on the right")
         began = time.monotonic()
         mesh.heal()
         one_mesh_again(mesh, ledger, began)
