@@ -63,6 +63,15 @@ def guest(name, script, seconds, memory="3G", bring_more=lambda out: None):
     return process.returncode, "".join(said)
 
 
+def first_errors(output):
+    """Of each doctest case that failed: its name, and where and how it did first."""
+    errors = {}
+    for part in output.split("TEST CASE:")[1:]:
+        if error := re.search(r"(\w+\.\w+:\d+: (?:FATAL )?ERROR: .*(?:\n  values: .*)?)", part):
+            errors.setdefault(part.splitlines()[0].strip(), " ".join(error[1].split()))
+    return [f"{case}: {error}" for case, error in errors.items()]
+
+
 def count(counts, name, code, output):
     """Both kinds of closing lines: doctest's and run_cases'. A guest without any of them has failed."""
     for what in re.findall(r"^SKIPPED (.*)$", output, re.M):
@@ -71,7 +80,8 @@ def count(counts, name, code, output):
     for passed, failed in re.findall(r"test cases:\s+\d+ \|\s+(\d+) passed \|\s+(\d+) failed", output):
         seen = True
         counts.passed += int(passed)
-        counts.failed += [f"{name} rdma_test"] * int(failed)
+        words = first_errors(output) + ["?"] * int(failed)
+        counts.failed += [f"{name} rdma_test: {what}" for what in words[:int(failed)]]
     for passed, failed in re.findall(r"^(\d+) passed, (\d+) failed\s*$", output, re.M):
         seen = True
         counts.passed += int(passed)
