@@ -210,8 +210,8 @@ TEST_CASE("who was given chunks of a chain that proves wrong is told, though the
 }
 
 TEST_CASE("downloaders that have only what has passed through keep no reader waiting for ever") {
-    // Seeds 30996, 83736, 85383, 93752: nobody gave the last chunk, and those that failed for lack of it, began anew and
-    // had all others counted as sources, for what was let go is missing again.
+    // Seeds 30996, 83736, 85383, 93752: nobody gave the last chunk, and those that failed for lack of it, began anew
+    // and had all others counted as sources, for what was let go is missing again.
     Passing rig(8);
     ChunkMap all_but_last(8, true);
     all_but_last.clear(7);
