@@ -30,9 +30,9 @@ TEST_CASE("chunks land whole, and a source slot that changes the moment it is re
     CHECK(world.a.downs == 0);
 }
 
-TEST_CASE("writes in flight when their requests were given up never land in slots that were given out again") {
-    // The peer has them queued on a real device; this node gives up in their middle and tears down. From the
-    // moment the slots are free nothing may write into them, though the peer's writes end only later.
+/// The peer has writes queued on a real device; this node gives up in their middle and tears down. From the moment the
+/// slots are free nothing may write into them. Returns how many of the peer's works ended only after that.
+std::size_t give_up_under_writes() {
     RealWorld world([](Engine::Options& options) {
         options.links.request_timeout = options.links.request_timeout_max = 30ms;
         options.links.cancel_grace = 1ms;
@@ -99,12 +99,18 @@ TEST_CASE("writes in flight when their requests were given up never land in slot
     CHECK(in_flight);
     std::size_t landed = 0;
     for (const auto& [request, end] : world.a.done) landed += end == FetchEnd::all_sent_to_sink ? 1 : 0;
-    REQUIRE(landed < 8);
     REQUIRE(world.until([&] { return world.b.served.size() == 8 && world.b.engine->links() == 0; }));
-    const std::size_t late = world.b.counters.works_broken;
-    REQUIRE(late > 0);  // else no write was under way, and this proves nothing
+    const std::size_t late = landed < 8 ? world.b.counters.works_broken.load() : 0;
     for (int i = 0; i < 100; ++i) world.turn();
     CHECK(std::ranges::all_of(memory, [](std::byte b) { return b == std::byte{0x5a}; }));
+    return late;
+}
+
+TEST_CASE("writes in flight when their requests were given up never land in slots that were given out again") {
+    // Soft iWARP has sent everything by then in one run of 25. The slots are looked at in each.
+    std::size_t late = 0;
+    for (int run = 0; run < 6 && late == 0; ++run) late = give_up_under_writes();
+    REQUIRE(late > 0);  // else no write was under way, and this proves nothing
     MESSAGE("late completions: ", late);
 }
 
