@@ -117,6 +117,15 @@ Result<std::shared_ptr<ChunkLanding>> ChunkLanding::first_hand(std::shared_ptr<P
         new ChunkLanding(std::move(partial), index, start, {}, true));
 }
 
+Result<std::shared_ptr<ChunkLanding>> ChunkLanding::trial(std::shared_ptr<Partial> partial,
+                                                          ChunkIndex index,
+                                                          ByteView start,
+                                                          ByteView end) {
+    FR_TRY_ASSIGN(auto landing, create(std::move(partial), index, start, end));
+    landing->trial_ = true;
+    return landing;
+}
+
 ChunkLanding::ChunkLanding(std::shared_ptr<Partial> partial,
                            ChunkIndex index,
                            ByteView start,

@@ -100,12 +100,17 @@ class ChunkLanding {
     /// partial()->link_before(index + 1). `start` as in create().
     [[nodiscard]] static Result<std::shared_ptr<ChunkLanding>> first_hand(
         std::shared_ptr<Partial> partial, ChunkIndex index, ByteView start);
+    /// Loop thread. As create(), but the bytes are only hashed: `stored` says that the link holds, and the partial is
+    /// as it was.
+    [[nodiscard]] static Result<std::shared_ptr<ChunkLanding>> trial(
+        std::shared_ptr<Partial> partial, ChunkIndex index, ByteView start, ByteView end);
     ~ChunkLanding();
     ChunkLanding(const ChunkLanding&) = delete;
     ChunkLanding& operator=(const ChunkLanding&) = delete;
 
     [[nodiscard]] const std::shared_ptr<Partial>& partial() const { return partial_; }
     [[nodiscard]] ChunkIndex index() const { return index_; }
+    [[nodiscard]] bool is_trial() const { return trial_; }
     /// Once it ended: what the disk said; 0 when it said nothing.
     [[nodiscard]] int os_errno() const { return os_errno_; }
 
@@ -124,6 +129,7 @@ class ChunkLanding {
     Bytes start_;
     Bytes end_;  // of a first-hand landing: found by its lane
     bool first_hand_ = false;
+    bool trial_ = false;
     // The lane's own.
     ChunkHasher hasher_;
     bool owns_chunk_ = false;

@@ -78,6 +78,7 @@ std::optional<PartialOps::Landed> PartialOps::land(Fs& fs,
                                                    const std::optional<Xxh128>& checksum,
                                                    std::uint64_t aside) {
     if (landing.ended_) return std::nullopt;
+    if (landing.trial_) return try_only(landing, offset, data);
     Partial& partial = *landing.partial_;
     if (partial.state(landing.index_).load() == Partial::ChunkState::verified) {
         return end(landing, ChunkOutcome::stored, false);
@@ -115,6 +116,16 @@ std::optional<PartialOps::Landed> PartialOps::land(Fs& fs,
         return end(landing, status.error());
     }
     return end(landing, ChunkOutcome::stored, true);
+}
+
+std::optional<PartialOps::Landed> PartialOps::try_only(ChunkLanding& landing, std::uint64_t offset, ByteView data) {
+    const std::uint64_t whole = landing.partial_->grid().size_of(landing.index_);
+    if (offset != landing.hasher_.fed() || data.size() > whole - offset) {
+        return end(landing, ChunkOutcome::bad_checksum, false);
+    }
+    landing.hasher_.update(data);
+    if (landing.hasher_.fed() < whole) return std::nullopt;
+    return end(landing, landing.hasher_.holds(landing.end_) ? ChunkOutcome::stored : ChunkOutcome::bad_link, false);
 }
 
 // Two landings of one chunk must not write the same place: the second could spoil bytes that the first

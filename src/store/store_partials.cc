@@ -126,6 +126,7 @@ void Store::Impl::land(std::shared_ptr<ChunkLanding> landing,
         [this, landing, done = std::move(done)](std::optional<PartialOps::Landed> landed) {
             if (!landed) return;
             auto outcome = landed->outcome;
+            if (landing->is_trial()) return done(outcome);
             if (outcome == ChunkOutcome::stored) {
                 // A partial that was revoked meanwhile lives on in another file, without this chunk.
                 outcome = landing->partial()->closed() ? ChunkOutcome::closed

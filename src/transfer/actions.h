@@ -35,6 +35,7 @@ struct FetchChunk {
     Bytes end_link;
     bool urgent = false;
     bool second_copy = false;  // the first, asked of another node, is slow
+    bool trial = false;        // by another chain: `stored` says that its link holds, and nothing is to be kept
 };
 
 /// No longer wanted: send Cancel, drop what comes. No on_chunk() is needed, one does no harm.

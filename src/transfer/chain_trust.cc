@@ -83,6 +83,7 @@ void ChainTrust::on_links(const NodeId& giver, bool authority, std::size_t offse
     if (offset != claim->links.size() || links.size() % link_ != 0) return;
     if (offset + links.size() > whole_size_) return;
     claim->links.insert(claim->links.end(), links.begin(), links.end());
+    if (refuted(*claim)) claims_.erase(claim);
     adopt();
 }
 
@@ -103,6 +104,42 @@ ByteView ChainTrust::start_of(ChunkIndex chunk) const {
 ByteView ChainTrust::end_of(ChunkIndex chunk) const {
     if (chunk + 1 >= count_) return {};
     return ByteView(adopted_).subspan(chunk * link_, link_);
+}
+
+bool ChainTrust::agrees_on(ChunkIndex chunk, ChunkIndex first, ByteView other) const {
+    const std::size_t begin = offset_of(chunk == 0 ? 0 : chunk - 1);
+    const std::size_t end = std::min<std::size_t>(offset_of(chunk + 1), whole_size_);
+    if (!usable(chunk) || begin < offset_of(first) || end > offset_of(first) + other.size()) return false;
+    return starts_with(other.subspan(begin - offset_of(first)), links().subspan(begin, end - begin));
+}
+
+std::optional<ChunkIndex> ChainTrust::deciding_chunk(ChunkIndex first, ByteView other) const {
+    bool parted = false;
+    for (ChunkIndex chunk = first; usable(chunk); ++chunk) {
+        const bool last = chunk + 1 == count_;
+        if (!last && other.size() < link_) break;
+        const bool same_end = last || starts_with(other, end_of(chunk));
+        if (parted && same_end) return chunk;
+        parted = !same_end;
+        if (!last) other = other.subspan(link_);
+    }
+    return {};
+}
+
+void ChainTrust::refute(ChunkIndex chunk, const NodeId& winner) {
+    if (refuted_.size() == kRefutedMax) refuted_.erase(refuted_.begin());
+    const ByteView link = start_of(chunk);
+    refuted_.emplace_back(offset_of(chunk - 1), Bytes(link.begin(), link.end()));
+    std::erase_if(claims_, [&](const Claim& claim) { return refuted(claim); });
+    caught_.erase(winner);
+    winner_ = winner;
+    drop({});
+}
+
+bool ChainTrust::refuted(const Claim& claim) const {
+    return std::ranges::any_of(refuted_, [&](const auto& one) {
+        return claim.links.size() > one.first && starts_with(ByteView(claim.links).subspan(one.first), one.second);
+    });
 }
 
 void ChainTrust::drop(const std::map<NodeId, bool>& caught) {
@@ -134,6 +171,7 @@ bool ChainTrust::contradicted(bool by_authority) const {
 
 void ChainTrust::set_aside() {
     std::erase_if(claims_, [&](const Claim& claim) { return starts_with(claim.links, adopted_); });
+    winner_.reset();
     givers_.clear();
     adopted_.resize(own_size_);
     ++generation_;
@@ -154,8 +192,8 @@ void ChainTrust::adopt() {
         grew = false;
         for (const Claim& a : claims_) {
             if (a.links.size() <= adopted_.size() || !starts_with(a.links, adopted_)) continue;
-            if (a.authority) {
-                givers_[a.giver] = true;
+            if (a.authority || a.giver == winner_) {
+                givers_[a.giver] = a.authority;
                 extend(a.links);
                 grew = true;
                 break;

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <vector>
 
 #include "base/bytes.h"
@@ -48,6 +49,19 @@ class ChainTrust {
     /// S_(chunk+1); empty for the last chunk.
     [[nodiscard]] ByteView end_of(ChunkIndex chunk) const;
 
+    /// Where end_of(chunk) is among the links, in bytes.
+    [[nodiscard]] std::uint32_t offset_of(ChunkIndex chunk) const { return static_cast<std::uint32_t>(chunk * link_); }
+
+    // Against `other`, links of another node from the end of chunk `first` on.
+    /// It has the same ones before and behind the chunk.
+    [[nodiscard]] bool agrees_on(ChunkIndex chunk, ChunkIndex first, ByteView other) const;
+    /// The first chunk that begins at different links and ends in the same one, or in the digest. Short of a collision
+    /// of the hash there are bytes for only one of the two.
+    [[nodiscard]] std::optional<ChunkIndex> deciding_chunk(ChunkIndex first, ByteView other) const;
+    /// `winner` had bytes for that chunk by its links. The adopted ones are given up, no claim with this start of the
+    /// chunk is heard again, and that of the winner needs no second voice.
+    void refute(ChunkIndex chunk, const NodeId& winner);
+
     /// Who gave the adopted links, and whether as an authority; empty when they are own.
     [[nodiscard]] const std::map<NodeId, bool>& givers() const { return givers_; }
     /// Gives up the adopted chain. For those `caught` see may_give(); another claim may be adopted.
@@ -68,8 +82,10 @@ class ChainTrust {
         Bytes links;
     };
     static constexpr std::size_t kClaimsMax = 4;
+    static constexpr std::size_t kRefutedMax = 16;
 
     void give_up(const std::map<NodeId, bool>& caught);
+    [[nodiscard]] bool refuted(const Claim& claim) const;
     void adopt();
     void append_own(ByteView end_link);
     void extend(ByteView links);
@@ -83,6 +99,8 @@ class ChainTrust {
     std::map<NodeId, bool> givers_;
     std::map<NodeId, bool> caught_;  // and whether as an authority
     std::vector<Claim> claims_;
+    std::vector<std::pair<std::size_t, Bytes>> refuted_;  // links, by their offset
+    std::optional<NodeId> winner_;
     std::uint32_t generation_ = 0;
 };
 

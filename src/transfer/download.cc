@@ -96,7 +96,7 @@ void Download::finish_if_complete(Outbox& out) {
     Completed done{digest_, *size_, *std::move(chain), {}, resumed_};
     for (const auto& [source, share] : shares_) done.sources.push_back(share);
     while (!requests_.all().empty()) cancel_request(requests_.all().front(), out);
-    settle_disputes(out);
+    name_suspects(out);
     out.push_back(std::move(done));
     over_ = true;
 }

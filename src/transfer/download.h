@@ -114,6 +114,18 @@ class Download {
         const NodeId* node = nullptr;
         Neighbour* neighbour = nullptr;
     };
+    /// Of a node whose chunk did not fit.
+    struct Dissent {
+        ChunkIndex chunk = 0;
+        unsigned times = 0;
+        bool apart = false;                    // a neighbour whose chunks are not asked for
+        ChunkMap has{};                        // by its own chain
+        std::optional<ChunkIndex> asked{};     // for its links from the end of this chunk on
+        std::optional<ChunkIndex> deciding{};  // between its chain and ours
+        Bytes start{};                         // of that chunk, as it says
+        Instant next_trial{};
+        Duration trial_pause{};
+    };
 
     // download.cc
     void settle_size(Instant now, Outbox& out);
@@ -174,6 +186,8 @@ class Download {
 
     // download_requests.cc
     void forget_requests_of(Instant now, const NodeId& node, bool tell, Outbox& out);
+    /// Those for chunks that it no longer has.
+    void cancel_withdrawn(const NodeId& node, const ChunkMap& has, Outbox& out);
     void end_request(RequestId id);
     void cancel_request(const Request& request, Outbox& out);
     /// The reference is good until the next request begins or ends.
@@ -205,14 +219,26 @@ class Download {
 
     // download_blame.cc
     void on_bad_chunk(Instant now, const NodeId& from, ChunkIndex chunk, Outbox& out);
-    void dispute_chain(Instant now, ChunkIndex chunk, Outbox& out);
-    void settle_disputes(Outbox& out);
-    [[nodiscard]] Bytes links_of(ChunkIndex chunk) const;
+    /// It has no excuse: avoided now, and named if the chain is right.
+    void suspect(Instant now, const NodeId& sender, ChunkIndex chunk, Outbox& out);
+    void name_suspects(Outbox& out);
     void warn_suspects(ChunkIndex chunk, Outbox& out);
     void shun(Instant now, const NodeId& node, std::string why, Outbox& out);
     void blame(Instant now, const NodeId& node, std::string why, Outbox& out);
     void name(const NodeId& node, std::string why, Outbox& out);
-    void blame_chain(Instant now, std::map<NodeId, bool> givers, Outbox& out);
+
+    // download_dissent.cc
+    void on_dissent(Instant now, const NodeId& sender, ChunkIndex chunk, Outbox& out);
+    void question(const NodeId& node, Dissent& dissent, ChunkIndex from, Outbox& out);
+    /// False when the page answers no question().
+    bool take_answer(Instant now, const NodeId& from, const wire::ChainPage& page, Outbox& out);
+    /// What a neighbour has by another chain; null for all others.
+    [[nodiscard]] ChunkMap* kept_apart(const NodeId& node);
+    bool stays_apart(const NodeId& from, const wire::Map& map, Outbox& out);
+    bool ask_trial(Instant now, Outbox& out);
+    void on_trial(Instant now, const NodeId& from, ChunkIndex chunk, bool held, Outbox& out);
+    bool ask_deciding(Instant now, const std::vector<Choice>& peers, Outbox& out);
+    void end_dissent(Outbox& out);
 
     // download_pass.cc
     bool ask_passing(Instant now, const std::vector<Choice>& peers, Outbox& out);
@@ -269,13 +295,9 @@ class Download {
     std::vector<ChunkIndex> fresh_;  // verified, not yet announced
     Instant fresh_since_ = Instant::never();
     std::map<ChunkIndex, Instant> awaited_;       // by a reader, since no neighbour could be asked for it
-    std::map<ChunkIndex, std::set<NodeId>> bad_;  // who sent what did not hold, under this chain
-    struct Disputed {
-        ChunkIndex chunk = 0;
-        Bytes links;  // before and behind it
-    };
-    std::map<NodeId, Disputed> disputed_;         // by the holder that gave them
-    std::set<NodeId> witnesses_;                  // whose chunks had a chain set aside
+    std::map<NodeId, ChunkIndex> suspects_;       // who sent what did not hold, under this chain
+    std::map<NodeId, Dissent> dissent_;           // under this chain, too
+    std::optional<ChunkIndex> deciding_;          // of the last dissent
     std::map<NodeId, unsigned> damaged_;          // failed checksums by sender
     std::set<NodeId> doubted_givers_;             // of the chain that was set aside last, with a chunk against it
     Instant chain_aside_at_{};

@@ -7,70 +7,41 @@
 #include "transfer/download_times.h"
 
 namespace fastreg::transfer {
+namespace {
+
+std::string does_not_hold(ChunkIndex chunk) {
+    return "chunk " + std::to_string(chunk) + " does not have the links of the chain";
+}
+
+}  // namespace
 
 void Download::on_bad_chunk(Instant now, const NodeId& from, ChunkIndex chunk, Outbox& out) {
-    auto& senders = bad_[chunk];
-    senders.insert(from);
-    const bool again = senders.size() >= 2;
+    if (mutant(Mutant::sender_blamed_by_hearsay)) return blame(now, from, does_not_hold(chunk), out);
     const auto giver = trust_.givers().find(from);
-    const bool gave_chain = giver != trust_.givers().end();
-    if (trust_.givers().empty() || (gave_chain && giver->second) || mutant(Mutant::sender_blamed_by_hearsay)) {
-        // Our own links, or those that the sender had to make itself: no doubt. One that passed links on
-        // may have been deceived and know better by now.
-        blame(now, from, "chunk " + std::to_string(chunk) + " does not have the links of the chain", out);
-        senders.erase(from);
-    } else {
-        shun(now, from, "chunk " + std::to_string(chunk) + " does not fit the chain of others", out);
-        // It is named once the chain is known to be right.
-    }
-    const bool vouched_for = std::ranges::any_of(trust_.givers(), [](const auto& one) { return one.second; });
-    if (again && !vouched_for) {  // hearsay, against two chunks
-        blame_chain(now, trust_.givers(), out);
-    } else if (gave_chain) {  // no longer believed; others may give the same chain and be right
-        blame_chain(now, {*giver}, out);
-    } else if (again) {
-        dispute_chain(now, chunk, out);
-    }
+    if (giver == trust_.givers().end() || !giver->second) return on_dissent(now, from, chunk, out);
+    // Links that the sender had to make itself: no doubt. Others may give the same chain and be right.
+    blame(now, from, does_not_hold(chunk), out);
+    limbo_links_.assign(trust_.links().begin(), trust_.links().end());
+    trust_.drop({{from, true}});
+    chain_dropped(out);
 }
 
-/// Two senders against the holder that gave the chain: they may both lie, and it may be the only one that has the
-/// blob. Other chains are heard first, and the proven one decides. The same senders cannot do this twice.
-void Download::dispute_chain(Instant now, ChunkIndex chunk, Outbox& out) {
-    const std::set<NodeId>& senders = bad_.at(chunk);
-    if (std::ranges::includes(witnesses_, senders)) return;
-    witnesses_.insert(senders.begin(), senders.end());
-    for (const auto& [giver, authority] : trust_.givers()) doubted_givers_.insert(giver);
-    // Of several givers it is not known who gave these links.
-    if (trust_.givers().size() == 1) disputed_[trust_.givers().begin()->first] = {chunk, links_of(chunk)};
-    set_chain_aside(now, out);
-}
-
-Bytes Download::links_of(ChunkIndex chunk) const {
-    Bytes links;
-    for (const ByteView link : {trust_.start_of(chunk), trust_.end_of(chunk)}) {
-        links.insert(links.end(), link.begin(), link.end());
-    }
-    return links;
+void Download::suspect(Instant now, const NodeId& sender, ChunkIndex chunk, Outbox& out) {
+    if (trust_.givers().empty()) return blame(now, sender, does_not_hold(chunk), out);  // our own links
+    suspects_.emplace(sender, chunk);
+    shun(now, sender, "chunk " + std::to_string(chunk) + " does not fit the chain of others", out);
 }
 
 /// The chain is proven.
-void Download::settle_disputes(Outbox& out) {
-    for (const auto& [chunk, senders] : std::exchange(bad_, {})) {
-        for (const NodeId& sender : senders) {
-            name(sender, "chunk " + std::to_string(chunk) + " does not have the links of the chain", out);
-        }
-    }
-    for (const auto& [giver, said] : std::exchange(disputed_, {})) {
-        if (said.links == links_of(said.chunk) || swarm_.banned(giver)) continue;
-        blame(stored_at_, giver, "gave a chain that does not lead to the digest", out);
-    }
+void Download::name_suspects(Outbox& out) {
+    for (const auto& [sender, chunk] : std::exchange(suspects_, {})) name(sender, does_not_hold(chunk), out);
 }
 
 /// Another one's copy holds. That is no proof, for two may share one forgery; but a disk that failed is found sooner.
 void Download::warn_suspects(ChunkIndex chunk, Outbox& out) {
-    const auto bad = bad_.find(chunk);
-    if (bad == bad_.end()) return;
-    for (const NodeId& sender : bad->second) context_.send(out, sender, wire::Doubt{digest_});
+    for (const auto& [sender, sent] : suspects_) {
+        if (sent == chunk) context_.send(out, sender, wire::Doubt{digest_});
+    }
 }
 
 /// Who is named is told: it may not know that its disk has failed it.
@@ -91,30 +62,18 @@ void Download::shun(Instant now, const NodeId& node, std::string why, Outbox& ou
     peer.lie_about = digest_;
     peer.lie = std::move(why);
     if (peer.lie.size() > kWhyMax) peer.lie.resize(kWhyMax);
+    // Who offers would wait for news of what it sent, and count what this node has by another chain as copies.
+    if (const Neighbour* source = swarm_.find(node); source != nullptr && source->offering) {
+        context_.send(out, node, wire::Done{digest_});
+    }
     remove_neighbour(now, node, kRedialNotHere, out);
     swarm_.ban(node);
 }
 
 void Download::absolve_suspects() {
-    for (const auto& [chunk, senders] : bad_) {
-        for (const NodeId& sender : senders) {
-            context_.peer(sender).absolve();
-            swarm_.forgive(sender);
-        }
-    }
-    bad_.clear();
-}
-
-void Download::blame_chain(Instant now, std::map<NodeId, bool> givers, Outbox& out) {
-    if (trust_.givers().empty()) return;  // our own
-    limbo_links_.assign(trust_.links().begin(), trust_.links().end());
-    trust_.drop(givers);
-    chain_dropped(out);
-    // One that only passed the links on may have been deceived itself; its word on chains is not taken.
-    for (const auto& [giver, authority] : givers) {
-        if (authority && !swarm_.banned(giver)) {
-            blame(now, giver, "gave a chain that does not lead to the digest", out);
-        }
+    for (const auto& [sender, chunk] : std::exchange(suspects_, {})) {
+        context_.peer(sender).absolve();
+        swarm_.forgive(sender);
     }
 }
 

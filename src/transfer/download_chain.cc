@@ -28,8 +28,9 @@ void Download::on_chain_request(const NodeId& from, const wire::ChainRequest& me
 }
 
 void Download::on_chain_page(Instant now, const NodeId& from, const wire::ChainPage& message, Outbox& out) {
+    if (!size_ || over_ || take_answer(now, from, message, out)) return;
     Neighbour* neighbour = swarm_.find(from);
-    if (neighbour == nullptr || !size_ || over_ || neighbour->chain_asked == Instant::never()) return;
+    if (neighbour == nullptr || neighbour->chain_asked == Instant::never()) return;
     context_.peer(from).on_round_trip(now - neighbour->chain_asked);
     neighbour->chain_asked = Instant::never();
     const std::size_t known = trust_.known_from(from, neighbour->authority());
@@ -102,7 +103,10 @@ void Download::ask_chain_of(Instant now, const NodeId& node, Neighbour& neighbou
 
 /// A chunk did not fit these links, and since then none came at all: who gave them may be the liar, and silent.
 bool Download::chain_in_doubt(Instant now) const {
-    if (bad_.empty() || trust_.givers().empty() || now < stored_at_ + kChainStall) return false;
+    if (trust_.givers().empty() || now < stored_at_ + kChainStall) return false;
+    if (suspects_.empty() && std::ranges::none_of(dissent_, [](const auto& one) { return one.second.apart; })) {
+        return false;
+    }
     return std::ranges::none_of(requests_.all(), [&](const Request& request) {
         return request.got > 0 && now < request.sent + kChunkWithin;
     });
@@ -141,6 +145,7 @@ void Download::chain_dropped(Outbox& out) {
     std::erase_if(fresh_, [&](ChunkIndex i) { return limbo_.has(i); });
     absolve_suspects();
     for (const auto& [node, neighbour] : swarm_.all()) send_map(node, out);  // withdraws what is in doubt
+    end_dissent(out);
 }
 
 /// What is here under other links than the adopted ones.
@@ -160,6 +165,7 @@ void Download::on_unlike(std::vector<ChunkIndex> chunks, Outbox& out) {
 void Download::settle_limbo(Outbox& out) {
     if (limbo_.set_count() == 0) return finish_if_complete(out);  // the links may be all that was missing
     std::vector<ChunkIndex> lost;
+    const ChunkIndex had = have_.set_count();
     for (ChunkIndex i = limbo_.first_set(); i < trust_.usable_end(); i = limbo_.first_set(i + 1)) {
         limbo_.clear(i);
         const bool gone = window_ > 0 && limbo_passed_.clear(i);
@@ -172,6 +178,9 @@ void Download::settle_limbo(Outbox& out) {
         }
     }
     if (limbo_.set_count() == 0) limbo_links_.clear();
+    if (have_.set_count() != had && window_ == 0) {
+        for (const auto& [node, neighbour] : swarm_.all()) send_map(node, out);  // they were withdrawn
+    }
     if (!lost.empty()) out.push_back(Unverify{digest_, std::move(lost)});
     report_progress(out);
     finish_if_complete(out);

@@ -51,6 +51,12 @@ bool Download::on_chunk(Instant now, const NodeId& from, RequestId id, const Chu
     if (request == nullptr || over_) return false;
     const ChunkIndex chunk = request->chunk;
     Peer& peer = context_.peer(from);
+    if (request->trial && (end.outcome == ChunkOutcome::stored || end.outcome == ChunkOutcome::bad_link)) {
+        peer.on_byte(now);
+        end_request(id);
+        on_trial(now, from, chunk, end.outcome == ChunkOutcome::stored, out);
+        return true;
+    }
     if (mutant(Mutant::have_before_verified)) fresh_since_ = std::min(fresh_since_, now), fresh_.push_back(chunk);
     switch (end.outcome) {
         case ChunkOutcome::stored: {

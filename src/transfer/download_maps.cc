@@ -64,6 +64,7 @@ void Download::on_map(Instant now, const NodeId& from, const wire::Map& message,
         return;
     }
     if (!message.complete && message.chunks.count() != grid_.count()) return;
+    if (stays_apart(from, message, out)) return;
     // It was not told of chunks that it had.
     const bool lost_some = neighbour->answered && !message.complete && neighbour->has.has_beyond(message.chunks);
     if (lost_some && opened_ && have_.set_count() > 0) send_map(from, out);
@@ -78,18 +79,24 @@ void Download::on_map(Instant now, const NodeId& from, const wire::Map& message,
     if (!message.offering) neighbour->offered.clear();
     if (message.offering && !takes_offers(*neighbour)) decline_offers(from, *neighbour, out);
     picker_.on_map(neighbour->has);
+    if (lost_some) cancel_withdrawn(from, neighbour->has, out);
 }
 
 void Download::on_have(Instant now, const NodeId& from, const wire::Have& message, Outbox& out) {
     Neighbour* neighbour = swarm_.find(from);
     if (neighbour == nullptr || !neighbour->answered || !size_ || over_) return;
+    ChunkMap* const apart = kept_apart(from);
     for (const ChunkIndex chunk : message.chunks) {
         if (chunk >= grid_.count()) {
             blame(now, from, "claims chunk " + std::to_string(chunk) + " of " +
                                  std::to_string(grid_.count()), out);
             return;
         }
-        if (neighbour->has.set(chunk)) picker_.on_copy(chunk);
+        if (apart != nullptr) {
+            apart->set(chunk);
+        } else if (neighbour->has.set(chunk)) {
+            picker_.on_copy(chunk);
+        }
     }
     neighbour->chain_retry = now;
     neighbour->chain_backoff = {};
@@ -110,7 +117,7 @@ void Download::decline_offers(const NodeId& node, Neighbour& neighbour, Outbox& 
 void Download::on_offer(Instant now, const NodeId& from, const wire::Offer& message, Outbox& out) {
     Neighbour* neighbour = swarm_.find(from);
     if (neighbour == nullptr || !neighbour->answered || !size_ || message.size != *size_ || over_) return;
-    if (message.chunk >= grid_.count()) return;
+    if (message.chunk >= grid_.count() || kept_apart(from) != nullptr) return;
     neighbour->quiet_since = now;
     if (!takes_offers(*neighbour)) return decline_offers(from, *neighbour, out);
     if (has(message.chunk)) {

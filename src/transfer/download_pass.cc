@@ -112,7 +112,7 @@ void Download::let_go(Outbox& out) {
     for (bool found = true; found;) {
         found = false;
         for (const Request& request : requests_.all()) {
-            if (in_window(request.chunk)) continue;
+            if (request.trial || in_window(request.chunk)) continue;
             cancel_request(request, out);
             found = true;
             break;

@@ -87,10 +87,12 @@ std::optional<NodeId> Download::source_for_reader(Instant now, ChunkIndex head) 
 bool Download::request_one(Instant now, Outbox& out) {
     if (over_ || !opened_ || complete() || waiting_for_room_) return false;
     if (requests_.landed_count() >= context_.options.outstanding_max) return false;
+    if (ask_trial(now, out)) return true;
     if (window_ > 0) return ask_passing(now, choices(now, sources()), out);
     if (take_offer(now, out)) return true;
     const std::vector<Choice> peers = choices(now, sources());
     if (picker_.open_count() == 0) return ask_endgame(now, peers, out);
+    if (ask_deciding(now, peers, out)) return true;
     return ask_window(now, peers, out) || (!peers.empty() && ask_next(now, peers, out));
 }
 

@@ -100,6 +100,13 @@ void Download::cancel_request(const Request& request, Outbox& out) {
     end_request(request.id);
 }
 
+/// What is on its way may be of the chain that the node gave up, and would be held against its new one.
+void Download::cancel_withdrawn(const NodeId& node, const ChunkMap& has, Outbox& out) {
+    for (const Request& request : std::vector(requests_.all())) {
+        if (request.from == node && !has.has(request.chunk)) cancel_request(request, out);
+    }
+}
+
 void Download::forget_requests_of(Instant, const NodeId& node, bool tell, Outbox& out) {
     for (bool found = true; found;) {
         found = false;

@@ -95,6 +95,7 @@ void Download::remove_neighbour(Instant now, const NodeId& node, Duration back_o
     Neighbour* neighbour = swarm_.find(node);
     if (neighbour != nullptr && neighbour->answered && size_) picker_.on_map_gone(neighbour->has);
     swarm_.remove(now, node, back_off);
+    if (neighbour != nullptr) dissent_.erase(node);
     if (few_sources()) {
         lookup_wait_ = context_.options.lookup_first;
         next_lookup_ = std::min(next_lookup_, now + lookup_wait_);
@@ -105,6 +106,7 @@ void Download::remove_neighbour(Instant now, const NodeId& node, Duration back_o
 void Download::on_node_gone(Instant now, const NodeId& node, Outbox& out) {
     if (over_) return;
     forget_requests_of(now, node, false, out);
+    dissent_.erase(node);
     swarm_.note(node, Said::link_lost);
     if (swarm_.find(node) != nullptr) lose_neighbour(now, node, out);
 }

@@ -21,6 +21,7 @@ struct Request {
     bool at_peer = true;     // still outstanding there: not all bytes arrived
     bool window = false;     // asked for because a reader is near
     bool extra = false;      // a second copy: hedge or end-game
+    bool trial = false;      // by its sender's links (FetchChunk::trial)
     bool offered = false;    // by the first source: it is the only one that gives it now
     bool stale = false;      // older than 4 tau
     bool abandoned = false;  // its peer fell silent; the chunk is open again

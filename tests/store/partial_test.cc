@@ -181,6 +181,25 @@ TEST_CASE("a verified chunk is never written again") {
     CHECK(holds(**partial, blob, 0));
 }
 
+TEST_CASE("a trial hashes every byte, also of a chunk that is here, and writes none") {
+    // What it says gives a chain up for good.
+    Rig rig;
+    const auto blob = make_blob(3 * kChunk, 5);
+    const auto partial = rig.open_partial(blob);
+    REQUIRE(partial);
+    CHECK(rig.land(*partial, blob, 0) == ChunkOutcome::stored);
+    rig.fs.start_trace();
+    const auto trial = [&](ChunkIndex i, ByteView bytes) {
+        const auto landing = *ChunkLanding::trial(*partial, i, blob.link(i), blob.link(i + 1));
+        return rig.land_bytes(landing, Bytes(bytes.begin(), bytes.end()));
+    };
+    CHECK(trial(0, blob.chunk(1)) == ChunkOutcome::bad_link);
+    CHECK(trial(1, blob.chunk(1)) == ChunkOutcome::stored);
+    CHECK(rig.fs.take_trace().empty());
+    CHECK((*partial)->map().set_count() == 1);
+    CHECK(rig.land(*partial, blob, 1) == ChunkOutcome::stored);
+}
+
 TEST_CASE("two chains cannot be mixed into one blob") {
     // A false chain whose links hold for false bytes must not join chunks of the true one.
     Rig rig;

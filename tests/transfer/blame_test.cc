@@ -77,7 +77,7 @@ TEST_CASE("who passed a chain on and sends another chunk than it promises is not
     CHECK(rig.all<Blame>().empty());
     for (const auto& peer : rig.core.peers(rig.now)) {
         CHECK(peer.named == 0);
-        CHECK_FALSE(peer.quarantined);  // the chain is the one to doubt
+        CHECK_FALSE(peer.quarantined);  // it has not said yet by which links it goes
     }
 }
 
@@ -88,22 +88,24 @@ TEST_CASE("who passed a forged chain on is asked for its links again once it has
     ChunkMap some(rig.grid.count());
     for (ChunkIndex i = 0; i < 15; ++i) some.set(i);
     const auto links = rig.chain.bytes();
-    const wire::ChainPage page{rig.digest, rig.grid.blob_size(), 0, Bytes(links.begin(), links.end())};
+    Bytes forged(links.begin(), links.end());
+    for (std::byte& b : forged) b ^= std::byte{0x55};
     for (const unsigned n : {1U, 2U}) rig.source(n, some);
     rig.wait(20ms);
-    for (const unsigned n : {1U, 2U}) rig.core.on_message(rig.now, node(n), page, rig.out);
-    const FetchChunk bad = rig.all<FetchChunk>().at(0);
-    rig.arrive(bad, ChunkOutcome::bad_link);
-    const unsigned deceived = bad.from == node(1) ? 1 : 2;
-    rig.core.on_message(rig.now, node(3 - deceived), wire::Done{rig.digest}, rig.out);
-    rig.out.clear();
+    for (const unsigned n : {1U, 2U}) rig.answer_chain(n, forged);
+    rig.core.on_message(rig.now, node(2), wire::Done{rig.digest}, rig.out);
 
-    rig.source(deceived);
-    rig.wait(20ms);
-    REQUIRE(rig.sent<wire::ChainRequest>().size() == 1);
-    rig.core.on_message(rig.now, node(deceived), page, rig.out);
+    rig.source(1);
+    rig.arrive(rig.all<FetchChunk>().back(), ChunkOutcome::bad_link);
+    rig.answer_chain(1, links);
+    REQUIRE(rig.all<FetchChunk>().back().trial);
+    rig.arrive(rig.all<FetchChunk>().back());
+    rig.out.clear();
+    rig.source(1);
+    rig.answer_chain(1, links);
     rig.finish();
     CHECK(rig.all<Completed>().size() == 1);
+    CHECK(rig.all<Blame>().empty());
 }
 
 TEST_CASE("a holder is not named for the bad chunk of another that gave a part of the same chain") {
@@ -130,10 +132,9 @@ TEST_CASE("a holder is not named for the bad chunk of another that gave a part o
     REQUIRE(of_one != asked.end());
     rig.out.clear();
     rig.arrive(*of_one, ChunkOutcome::bad_link);
+    rig.answer_chain(1, links);
     CHECK(rig.all<Blame>().empty());
-    const auto again = rig.sent<wire::ChainRequest>();
-    REQUIRE(std::ranges::count(again, node(3), [](const auto& sent) { return sent.first; }) == 1);
-    gives(3, 0, links.size());
+    CHECK(std::ranges::equal(rig.core.links(rig.digest), links));
     CHECK_FALSE(rig.all<FetchChunk>().empty());
 }
 
@@ -161,6 +162,7 @@ struct TwoDownloads : CoreRig {
         const auto fetch = std::ranges::find(asked, sender, &FetchChunk::from);
         REQUIRE(fetch != asked.end());
         arrive(*fetch, ChunkOutcome::bad_link);
+        if (sender == node(2)) answer_chain(2, chain.bytes());
         REQUIRE(avoided());
     }
     [[nodiscard]] bool avoided() const {
@@ -374,8 +376,7 @@ TEST_CASE("a liar that gives a chain and no chunk does not keep a pull from an h
         if (fetch.from == node(1)) {
             rig.core.on_message(rig.now, fetch.from, wire::Busy{fetch.request, rig.digest, {}}, rig.out);
         } else {
-            const auto end = rig.grid.is_last(fetch.chunk) ? ByteView{} : truth.subspan(fetch.chunk * 32, 32);
-            rig.arrive(fetch, std::ranges::equal(fetch.end_link, end) ? ChunkOutcome::stored : ChunkOutcome::bad_link);
+            rig.arrive(fetch, rig.fits(fetch, truth) ? ChunkOutcome::stored : ChunkOutcome::bad_link);
         }
     };
     rig.core.on_holders(rig.now, rig.digest, {}, {{node(1), true}}, rig.out);

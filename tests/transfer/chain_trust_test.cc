@@ -167,3 +167,22 @@ TEST_CASE("a blob of one chunk needs no chain") {
     CHECK(trust.start_of(0).empty());
     CHECK(trust.end_of(0).empty());
 }
+
+TEST_CASE("a refuted chain is not believed again, however many give it") {
+    // The nodes that it has deceived are many, and agree.
+    ChainTrust trust(HashAlg::sha256, kGrid);
+    const Bytes truth = links_of();
+    const Bytes forged = links_of(3);
+    trust.on_links(giver(1), true, 0, forged);
+    CHECK(trust.agrees_on(1, 0, truth));
+    CHECK_FALSE(trust.agrees_on(2, 1, part(truth, 1, 8)));
+    CHECK_FALSE(trust.agrees_on(1, 0, part(truth, 0, 1)));
+    CHECK_FALSE(trust.deciding_chunk(1, part(truth, 1, 7)));
+    CHECK_FALSE(trust.deciding_chunk(0, forged));
+    REQUIRE(trust.deciding_chunk(1, part(truth, 1, 8)) == kCount - 1);
+    trust.refute(kCount - 1, giver(2));
+    for (const unsigned n : {1U, 3U, 4U}) trust.on_links(giver(n), n == 1, 0, forged);
+    CHECK(trust.usable_end() == 0);
+    trust.on_links(giver(2), false, 0, truth);
+    CHECK(std::ranges::equal(trust.links(), truth));
+}

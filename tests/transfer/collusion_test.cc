@@ -30,16 +30,12 @@ std::set<NodeId> named_among(const std::vector<Player>& players) {
         const auto say = [&](const auto& message) { rig.core.on_message(rig.now, node(n), message, rig.out); };
         if (const auto* send = std::get_if<Send>(&action); send != nullptr && send->to == node(n)) {
             if (std::holds_alternative<wire::Interest>(send->message)) rig.map(n, rig.grid.blob_size());
-            if (std::holds_alternative<wire::ChainRequest>(send->message)) {
-                say(wire::ChainPage{rig.digest, rig.grid.blob_size(), 0, Bytes(chain.begin(), chain.end())});
-            }
+            if (std::holds_alternative<wire::ChainRequest>(send->message)) rig.answer_chain(n, chain);
         }
         const auto* fetch = std::get_if<FetchChunk>(&action);
         if (fetch == nullptr || fetch->from != node(n)) return;
         if (time < player.busy_until) return say(wire::Busy{fetch->request, rig.digest, {}});
-        const bool fits = rig.grid.is_last(fetch->chunk)
-                              ? player.kind != Player::forger && std::ranges::equal(fetch->start_link, truth.last(32))
-                              : std::ranges::equal(fetch->end_link, chain.subspan(fetch->chunk * 32, 32));
+        const bool fits = rig.fits(*fetch, chain) && !(player.kind == Player::forger && rig.grid.is_last(fetch->chunk));
         rig.arrive(*fetch, fits && player.kind != Player::rubbish ? ChunkOutcome::stored : ChunkOutcome::bad_link);
     };
     for (std::size_t seen = 0; time < 9s && rig.all<Completed>().empty(); time += 50ms) {

@@ -23,7 +23,8 @@ inline NodeId node(unsigned n) {
 /// One core, its store, and what it asked for.
 struct CoreRig {
     explicit CoreRig(ChunkIndex chunks = 16)
-        : grid(chunks * kChunkSizeMin), core(node(200), "z", Options{}, store, Rng(1)) {
+        : grid(std::uint64_t{chunks} * (chunks <= 1024 ? kChunkSizeMin : kChunkSizeMax)),
+          core(node(200), "z", Options{}, store, Rng(1)) {
         digest.value[0] = std::byte{1};
         Bytes links((grid.count() - 1) * 32);
         for (std::size_t i = 0; i < links.size(); ++i) links[i] = static_cast<std::byte>(i / 32);
@@ -73,6 +74,25 @@ struct CoreRig {
     void arrive(const FetchChunk& fetch, ChunkOutcome outcome = ChunkOutcome::stored, Road road = Road::tcp) {
         core.on_chunk(now, fetch.from, fetch.request, digest, fetch.chunk,
                       {outcome, grid.size_of(fetch.chunk), road}, out);
+    }
+    /// The last ChainRequest to that node, by one page of these links.
+    void answer_chain(unsigned n, ByteView links) {
+        const auto asked = sent<wire::ChainRequest>();
+        const auto last =
+            std::find_if(asked.rbegin(), asked.rend(), [&](const auto& to) { return to.first == node(n); });
+        REQUIRE(last != asked.rend());
+        links = links.subspan(last->second.offset);
+        links = links.first(std::min(links.size(), wire::kChainPageMax));
+        const wire::ChainPage page{digest, grid.blob_size(), last->second.offset, Bytes(links.begin(), links.end())};
+        core.on_message(now, node(n), page, out);
+    }
+    /// It is to be checked against these links.
+    [[nodiscard]] bool fits(const FetchChunk& fetch, ByteView links) const {
+        const auto link = [&](ChunkIndex i) {
+            return i == 0 || i == grid.count() ? ByteView{} : links.subspan((i - 1) * 32, 32);
+        };
+        return std::ranges::equal(fetch.start_link, link(fetch.chunk)) &&
+               std::ranges::equal(fetch.end_link, link(fetch.chunk + 1));
     }
     void wait(Duration span) {
         const Instant end = now + span;

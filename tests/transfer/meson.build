@@ -3,6 +3,7 @@ test('transfer', executable(
   'blame_test.cc',
   'chain_trust_test.cc',
   'collusion_test.cc',
+  'dissent_test.cc',
   'download_test.cc',
   'pacing_test.cc',
   'pass_test.cc',

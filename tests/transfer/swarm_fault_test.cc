@@ -50,23 +50,34 @@ TEST_CASE("a node that serves rubbish is named, avoided, and nobody else is blam
     CHECK(named_liar > 0);
 }
 
-TEST_CASE("a forged chain is found out and only chunks whose links differ come again") {
-    // A member that claims the whole blob can make everybody check against its own forgery; the last
-    // link cannot be forged, so its victims must recover and name it.
-    for (std::uint64_t seed = 1; seed <= 4; ++seed) {
-        SwarmSim sim(small(6, 64, seed));
-        sim.make_complete(1);
-        sim.fault(1).forged_chain = true;
-        sim.run(60s);
-        const auto r = report(sim, "forged chain");
-        CHECK(r.unfinished == 0);
-        std::size_t named_forger = 0;
-        for (std::size_t n = 2; n <= 6; ++n) {
-            CHECK(sim.outcome(n).completed);
-            for (const NodeId& blamed : sim.outcome(n).blamed) CHECK(blamed == sim.id(1));
-            named_forger += named(sim.outcome(n).blamed, sim.id(1)) ? 1 : 0;
+TEST_CASE("a forged chain is found out within a few chunks, and none of those is named that passed them on") {
+    // About half of the nodes take their chain from the forger. Before decision 29 they turned the others, honest nodes
+    // named each other by the hundred, and some swarms never finished.
+    for (const ChunkIndex joins : {255U, 100U, 3U}) {
+        std::size_t deceived = 0;
+        for (std::uint64_t seed = 1; seed <= 4; ++seed) {
+            CAPTURE(joins);
+            CAPTURE(seed);
+            SwarmSim sim(small(17, 256, seed));
+            sim.make_complete(1);
+            sim.fault(1).forged_chain = true;
+            sim.fault(1).forged_to = joins;
+            for (std::size_t n = 2; n <= 17; ++n) sim.add_reader(n);
+            sim.run(60s);
+            const auto r = report(sim, "forged chain");
+            CHECK(r.unfinished == 0);
+            CHECK(r.max <= 1.4);
+            std::size_t named_forger = 0;
+            for (std::size_t n = 2; n <= 17; ++n) {
+                deceived += sim.outcome(n).deceived;
+                CHECK(sim.outcome(n).deceived <= 16);
+                CHECK(sim.outcome(n).stall <= 500ms);
+                for (const NodeId& blamed : sim.outcome(n).blamed) CHECK(blamed == sim.id(1));
+                named_forger += named(sim.outcome(n).blamed, sim.id(1)) ? 1 : 0;
+            }
+            CHECK(named_forger > 0);
         }
-        CHECK(named_forger > 0);
+        CHECK(deceived > 0);
     }
 }
 

@@ -19,6 +19,7 @@ struct SwarmSim::Flow {
     std::size_t to = 0;
     RequestId request = 0;
     ChunkIndex chunk = 0;
+    ChunkIndex version = 0;  // of its bytes, as for link()
     std::uint64_t length = 0;
     unsigned written = 0;  // to the socket
     unsigned sent = 0;
@@ -48,6 +49,7 @@ struct SwarmSim::Node : LocalBlobs {
     Instant moved = Instant::never();  // a piece of a chunk came
     Instant timer = Instant::never();
     ChunkMap have;
+    std::map<ChunkIndex, ChunkIndex> forged;  // of these, with their version
     std::vector<std::shared_ptr<Flow>> flows;
     std::size_t turn = 0;
     bool uplink_busy = false;
@@ -125,15 +127,22 @@ double SwarmSim::crossed() const {
 }
 const Transfer& SwarmSim::core(std::size_t node) const { return *nodes_[node]->core; }
 
-Bytes SwarmSim::link(std::size_t version, ChunkIndex i) const {
+ChunkIndex SwarmSim::forged_to(const Node& node) const {
+    return node.fault.forged_chain ? node.fault.forged_to.value_or(grid_.count() - 1) : 0;
+}
+
+Bytes SwarmSim::link(ChunkIndex version, ChunkIndex i) {
+    if (i > version) version = 0;
     Bytes link(32);
-    for (std::size_t b = 0; b < 32; ++b) link[b] = static_cast<std::byte>((i * 31 + b * 7 + version * 101) & 255U);
+    for (std::size_t b = 0; b < 32; ++b) link[b] = static_cast<std::byte>((i * 31 + b * 7) & 255U);
     link[0] = static_cast<std::byte>(i);
     link[1] = static_cast<std::byte>(i >> 8U);
+    link[2] = static_cast<std::byte>(version);
+    link[3] = static_cast<std::byte>(version >> 8U);
     return link;
 }
 
-Chain SwarmSim::chain(std::size_t version) const {
+Chain SwarmSim::chain(ChunkIndex version) const {
     Bytes links;
     for (ChunkIndex i = 1; i < grid_.count(); ++i) {
         const Bytes one = link(version, i);
@@ -343,7 +352,7 @@ void SwarmSim::handle(std::size_t n, Action& action) {
     } else if (std::holds_alternative<OpenPartial>(action)) {
         node.core->on_opened(now_, digest_, {}, {}, node.out);
     } else if (std::holds_alternative<NeedChain>(action)) {
-        node.core->on_chain(now_, digest_, chain(0), node.out);
+        node.core->on_chain(now_, digest_, chain(forged_to(node)), node.out);
     } else if (auto* have = std::get_if<Have>(&action)) {
         node.have.set(have->chunk);
         if (node.passes) pass_on(n);
@@ -352,7 +361,10 @@ void SwarmSim::handle(std::size_t n, Action& action) {
         node.core->pass(now_, digest_, node.have, kPassingWindow, node.out);
         pass_on(n);
     } else if (auto* lost = std::get_if<Unverify>(&action)) {
-        for (const ChunkIndex i : lost->chunks) node.have.clear(i);
+        for (const ChunkIndex i : lost->chunks) {
+            node.have.clear(i);
+            node.forged.erase(i);
+        }
     } else if (auto* progress = std::get_if<Progress>(&action)) {
         if (node.result.prefix == 0 && progress->verified_prefix > 0) {
             node.result.first_byte = now_ - node.started;
@@ -365,6 +377,7 @@ void SwarmSim::handle(std::size_t n, Action& action) {
             node.core->move_reader(now_, digest_, 1, node.core->verified_run(digest_, node.read_from), node.out);
         }
     } else if (std::holds_alternative<Completed>(action)) {
+        FR_ASSERT(node.forged.empty());
         node.result.completed = true;
         node.result.took = now_ - node.started;
         node.complete = true;
@@ -390,6 +403,8 @@ void SwarmSim::start_flow(std::size_t from, const ServeChunk& serve) {
     flow->to = index_of(serve.to);
     flow->request = serve.request;
     flow->chunk = serve.chunk;
+    const auto forged = node.forged.find(serve.chunk);
+    flow->version = forged != node.forged.end() ? forged->second : forged_to(node);
     flow->length = serve.length;
     const std::size_t to = flow->to;
     node.flows.push_back(std::move(flow));
@@ -478,6 +493,14 @@ void SwarmSim::pump_uplink(std::size_t n) {
     });
 }
 
+bool SwarmSim::holds(const Flow& flow, const FetchChunk& fetch) {
+    const Fault& fault = nodes_[flow.from]->fault;
+    if (fault.bad_chunks && rng_.chance(fault.bad_share)) return false;
+    if (flow.version != 0 && flow.version == fetch.chunk) return false;  // from a forged link to a true one
+    return (fetch.chunk == 0 || fetch.start_link == link(flow.version, fetch.chunk)) &&
+           (grid_.is_last(fetch.chunk) || fetch.end_link == link(flow.version, fetch.chunk + 1));
+}
+
 void SwarmSim::on_quantum(std::size_t to, const std::shared_ptr<Flow>& flow) {
     Node& node = *nodes_[to];
     if (node.dead || nodes_[flow->from]->dead) return;
@@ -491,19 +514,13 @@ void SwarmSim::on_quantum(std::size_t to, const std::shared_ptr<Flow>& flow) {
 
     const FetchChunk fetch = std::move(it->second);
     node.fetches.erase(it);
-    const Fault& fault = nodes_[flow->from]->fault;
-    // Content of version 0 is the truth; a forger serves version 1 with version 1's links.
-    const std::size_t version = fault.forged_chain ? 1 : 0;
-    bool holds = true;
-    if (fault.bad_chunks) holds = !rng_.chance(fault.bad_share);
-    if (fetch.chunk != 0) holds = holds && fetch.start_link == link(version, fetch.chunk);
-    if (!grid_.is_last(fetch.chunk)) {
-        holds = holds && fetch.end_link == link(version, fetch.chunk + 1);
-    } else {
-        holds = holds && version == 0;
+    const bool sound = holds(*flow, fetch);
+    const bool full = !node.passes && !fetch.trial && now_ >= node.fault.disk_full.value_or(Instant::never());
+    const auto outcome = full ? ChunkOutcome::disk_full : sound ? ChunkOutcome::stored : ChunkOutcome::bad_link;
+    if (outcome == ChunkOutcome::stored && !fetch.trial && fetch.chunk < flow->version) {
+        node.forged[fetch.chunk] = flow->version;
+        ++node.result.deceived;
     }
-    const bool full = !node.passes && now_ >= node.fault.disk_full.value_or(Instant::never());
-    const auto outcome = full ? ChunkOutcome::disk_full : holds ? ChunkOutcome::stored : ChunkOutcome::bad_link;
     node.core->on_chunk(now_, id(flow->from), flow->request, digest_, fetch.chunk, {outcome, flow->length}, node.out);
     drain(to);
 }

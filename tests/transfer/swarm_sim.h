@@ -49,7 +49,8 @@ struct SimOptions {
 /// How a node misbehaves.
 struct Fault {
     bool bad_chunks = false;     // what it serves does not hold
-    bool forged_chain = false;   // and its chain is made up; it claims to be complete
+    bool forged_chain = false;   // a complete holder with other bytes and links that fit them, but for one chunk:
+    std::optional<ChunkIndex> forged_to;  // this, or the last. Those behind it are true
     bool silent = false;         // takes requests, sends no byte
     bool trickles = false;       // one byte per 300 ms, true map
     bool withholds_last = false; // takes requests for the last chunk, and sends no byte of it
@@ -87,6 +88,7 @@ class SwarmSim {
         std::uint64_t bytes = 0;           // of chunks, that crossed the downlink
         std::uint64_t prefix = 0;          // streamable
         std::uint64_t prefix_before_end = 0;  // the largest one reported before completion
+        std::size_t deceived = 0;          // forged chunks that it took for true, and may have passed on
         std::vector<NodeId> blamed;
         std::vector<NodeId> dropped;
     };
@@ -145,8 +147,12 @@ class SwarmSim {
     void trickle(std::size_t to, std::size_t from, RequestId request);
     void pump_uplink(std::size_t n);
     void on_quantum(std::size_t to, const std::shared_ptr<Flow>& flow);
-    [[nodiscard]] Bytes link(std::size_t version, ChunkIndex i) const;
-    [[nodiscard]] Chain chain(std::size_t version) const;
+    /// The chunk at which the chain of this node joins the true one; 0 for who forges nothing.
+    [[nodiscard]] ChunkIndex forged_to(const Node& node) const;
+    /// S_i of the truth (version 0), or of the forgery that is wrong up to chunk `version`.
+    [[nodiscard]] static Bytes link(ChunkIndex version, ChunkIndex i);
+    [[nodiscard]] Chain chain(ChunkIndex version) const;
+    [[nodiscard]] bool holds(const Flow& flow, const FetchChunk& fetch);
     [[nodiscard]] std::size_t index_of(const NodeId& id) const;
     [[nodiscard]] std::vector<Holder> holders_for(std::size_t n);
 

@@ -159,8 +159,8 @@ void Downloads::fetch(const transfer::FetchChunk& action) {
     };
     const auto at = downloads_.find(action.digest);
     if (at == downloads_.end() || !at->second.partial) return refuse();
-    auto landing = store::ChunkLanding::create(at->second.partial, action.chunk, action.start_link,
-                                               action.end_link);
+    const auto make = action.trial ? store::ChunkLanding::trial : store::ChunkLanding::create;
+    auto landing = make(at->second.partial, action.chunk, action.start_link, action.end_link);
     const Endpoint address = parts_.transfer_address(action.from);
     if (!landing || address.empty()) return refuse();
     fetches_[action.request] = {action.digest, action.chunk, parts_.now()};

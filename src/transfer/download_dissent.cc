@@ -1,0 +1,139 @@
+// A chunk did not fit the chain. Its sender is a liar, or goes by another chain, and then one of the two nodes was
+// deceived. Its links tell these apart, and one chunk decides between two chains (docs/decisions/0029).
+#include <algorithm>
+#include <utility>
+
+#include "transfer/download.h"
+
+namespace fastreg::transfer {
+namespace {
+
+constexpr unsigned kExcusesMax = 3;      // under one chain; then it is asked for nothing until it has the whole blob
+constexpr Duration kTrialRetry = 50ms;   // doubling
+constexpr Duration kTrialRetryMax = 2s;
+constexpr Duration kTrialAlone = 400ms;  // no other node is tried meanwhile
+
+}  // namespace
+
+void Download::on_dissent(Instant now, const NodeId& sender, ChunkIndex chunk, Outbox& out) {
+    Neighbour* const neighbour = swarm_.find(sender);
+    const bool whole_copy = neighbour == nullptr || neighbour->complete;  // proven: it cannot have been deceived
+    if (whole_copy || grid_.count() == 1) {
+        suspect(now, sender, chunk, out);
+        if (trust_.givers().empty()) return;
+    }
+    Dissent& dissent = dissent_[sender];
+    dissent = {.chunk = chunk, .times = dissent.times + 1, .apart = !whole_copy};
+    if (whole_copy) {
+        dissent.has = ChunkMap(grid_.count(), true);
+    } else {  // it stays a neighbour, so that each hears when the other has changed its mind
+        forget_requests_of(now, sender, true, out);
+        picker_.on_map_gone(neighbour->has);
+        dissent.has = std::exchange(neighbour->has, ChunkMap(grid_.count()));
+        neighbour->offered.clear();
+    }
+    question(sender, dissent, chunk == 0 ? 0 : chunk - 1, out);
+}
+
+void Download::question(const NodeId& node, Dissent& dissent, ChunkIndex from, Outbox& out) {
+    dissent.asked = from;
+    context_.send(out, node, wire::ChainRequest{digest_, *size_, trust_.offset_of(from)});
+}
+
+bool Download::take_answer(Instant now, const NodeId& from, const wire::ChainPage& page, Outbox& out) {
+    const auto it = dissent_.find(from);
+    if (it == dissent_.end() || !it->second.asked || page.offset != trust_.offset_of(*it->second.asked)) return false;
+    Dissent& dissent = it->second;
+    const ChunkIndex first = *std::exchange(dissent.asked, std::nullopt);
+    const std::size_t width = link_size(digest_.alg);
+    if (trust_.agrees_on(dissent.chunk, first, page.links)) {
+        const Dissent stood = std::move(dissent_.extract(it).mapped());
+        if (stood.apart) suspect(now, from, stood.chunk, out);
+    } else if ((dissent.deciding = trust_.deciding_chunk(first, page.links))) {
+        const ByteView start = ByteView(page.links).subspan((*dissent.deciding - 1 - first) * width, width);
+        dissent.start.assign(start.begin(), start.end());
+        deciding_ = dissent.deciding;
+    } else if (page.links.size() + width > wire::kChainPageMax) {
+        question(from, dissent, first + static_cast<ChunkIndex>(page.links.size() / width) - 1, out);
+    }
+    return true;
+}
+
+ChunkMap* Download::kept_apart(const NodeId& node) {
+    const auto dissent = dissent_.find(node);
+    return dissent != dissent_.end() && dissent->second.apart ? &dissent->second.has : nullptr;
+}
+
+/// Who gives up a chain withdraws its chunks by a Map, and that comes before any answer by its next chain.
+bool Download::stays_apart(const NodeId& from, const wire::Map& map, Outbox& out) {
+    if (kept_apart(from) == nullptr) return false;
+    Dissent& dissent = dissent_.at(from);
+    const bool withdrew = !map.complete && !map.chunks.has(dissent.chunk);
+    if (!withdrew && (dissent.asked || !map.complete)) {
+        dissent.has = map.complete ? ChunkMap(grid_.count(), true) : map.chunks;
+        return true;
+    }
+    cancel_withdrawn(from, ChunkMap(grid_.count()), out);
+    const bool for_good = dissent.times >= kExcusesMax && !map.complete;
+    dissent = {.times = dissent.times, .apart = for_good, .has = ChunkMap(grid_.count())};
+    return for_good;
+}
+
+/// The deciding chunk by the other one's links, of who says that it has it. It is checked and not kept.
+bool Download::ask_trial(Instant now, Outbox& out) {
+    if (dissent_.empty() || trust_.givers().empty()) return false;
+    const auto under_way = [&](const Request& request) { return request.trial && now < request.sent + kTrialAlone; };
+    if (std::ranges::any_of(requests_.all(), under_way)) return false;
+    for (auto& [node, dissent] : dissent_) {
+        if (!dissent.deciding || !dissent.has.has(*dissent.deciding) || now < dissent.next_trial) continue;
+        if (requests_.asked(node, *dissent.deciding)) continue;
+        dissent.trial_pause = std::clamp(dissent.trial_pause * 2, kTrialRetry, kTrialRetryMax);
+        dissent.next_trial = now + dissent.trial_pause;
+        ask(now, node, *dissent.deciding, false, true, out).trial = true;
+        auto& fetch = std::get<FetchChunk>(out.back());
+        fetch.start_link = dissent.start;
+        fetch.urgent = fetch.trial = true;
+        return true;
+    }
+    return false;
+}
+
+void Download::on_trial(Instant now, const NodeId& from, ChunkIndex chunk, bool held, Outbox& out) {
+    if (!held) {
+        dissent_.erase(from);
+        return suspect(now, from, chunk, out);
+    }
+    // Of several givers it is not known who gave that link.
+    const std::map<NodeId, bool> givers = trust_.givers();
+    limbo_links_.assign(trust_.links().begin(), trust_.links().end());
+    trust_.refute(chunk, from);
+    stored_at_ = now;
+    chain_dropped(out);
+    deciding_ = chunk;  // its deceived neighbours wait for it
+    if (givers.size() == 1 && givers.begin()->second) {
+        blame(now, givers.begin()->first, "gave a chain that does not lead to the digest", out);
+    }
+    if (Neighbour* neighbour = swarm_.find(from)) ask_chain_of(now, from, *neighbour, out);
+}
+
+/// By the own links, before its turn: those that go by the other chain can then have their trial.
+bool Download::ask_deciding(Instant now, const std::vector<Choice>& peers, Outbox& out) {
+    if (!deciding_ || !trust_.usable(*deciding_) || !picker_.is_open(*deciding_)) return false;
+    const ChunkIndex chunk = *deciding_;
+    const auto with = std::ranges::find_if(peers, [&](const Choice& c) { return c.neighbour->has.has(chunk); });
+    const std::optional<NodeId> source = with != peers.end() ? *with->node : source_for_reader(now, chunk);
+    if (!source || requests_.asked(*source, chunk)) return false;
+    ask(now, *source, chunk, false, false, out);
+    std::get<FetchChunk>(out.back()).urgent = true;
+    return true;
+}
+
+/// The chain was dropped: those that had another may have been right.
+void Download::end_dissent(Outbox& out) {
+    deciding_.reset();
+    for (const auto& [node, dissent] : std::exchange(dissent_, {})) {
+        if (dissent.apart) greet(node, out);
+    }
+}
+
+}  // namespace fastreg::transfer
