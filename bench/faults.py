@@ -22,7 +22,7 @@ class Fault:
         self.mesh, self.after = mesh, after
         self.nodes = dict(enumerate(nodes, len(mesh.hosts) - len(nodes)))  # by the number of their host
         self.lost = self.chosen()  # whose clients are not waited for
-        self.stalls = {}
+        self.stalls, self.retried = {}, 0
 
     def chosen(self):
         """A quarter of the hosts, spread over all; never the source."""
@@ -31,6 +31,10 @@ class Fault:
 
     def prepare(self, work):
         """Before the clients begin, who will ask for that."""
+
+    def retries(self):
+        """How often a client may have to ask again."""
+        return 0
 
     def strike(self):
         raise NotImplementedError
@@ -116,11 +120,13 @@ class Fault:
                 last[number] = (got, moved)
         if not struck:
             raise RuntimeError("the fan-out was over before the fault; strike earlier")
+        self.retried = sum(clients[number - 1].retried for number in living)
         return self.lost
 
     def words(self):
         worst = max(self.stalls.values())
-        return f"{type(self).__name__.lower()} {len(self.lost)}; longest stall {worst * 1000:.0f} ms  "
+        again = f"; {self.retried} asked again" if self.retried else ""
+        return f"{type(self).__name__.lower()} {len(self.lost)}; longest stall {worst * 1000:.0f} ms{again}  "
 
 
 class Kill(Fault):
@@ -270,6 +276,10 @@ class Liar(Fault):
             if kind == "forge":  # the word of a whole copy on the chain is taken at once
                 rig.run("curl", "-sSf", "-o", "/dev/null", work[number - 1][0].url, ns=node.ns)
 
+    def retries(self):
+        """A node that finds that it was deceived cuts the bodies that it has begun with forged chunks."""
+        return 1 if "forge" in self.kinds().values() else 0
+
     def said(self, number, word):
         return word in self.proxies[number][1].read_text().split()
 
@@ -278,8 +288,12 @@ class Liar(Fault):
 
     def happened(self):
         # The last chunk may not have been asked of it. Who sends nothing, or little, proves no lie and is not named.
-        return all(kind == "withhold" or (self.said(number, "lied") and (kind != "forge" or self.named(number)))
-                   for number, kind in self.kinds().items())
+        for number, kind in self.kinds().items():
+            if kind != "withhold" and not self.said(number, "lied"):
+                raise RuntimeError(f"nobody asked the liar that was to {kind}")
+            if kind == "forge" and not self.named(number):
+                raise RuntimeError("the forger lied and was not named")
+        return True
 
     def undo(self):
         for number, (proxy, _) in self.proxies.items():

@@ -61,7 +61,9 @@ async def relay(source, sink):
                     continue
             elif kind == DATA:
                 raw = await source.readexactly(keys[LENGTH])
-                raw = forged(raw) if KIND == "forge" and keys[OFFSET] == 0 else raw
+                if KIND == "forge" and keys[OFFSET] == 0:
+                    lied()
+                    raw = forged(raw)
             elif kind == CHAIN_PAGE and KIND == "forge":
                 lied()
                 body = msgpack.packb({**keys, LINKS: CHAIN[keys[OFFSET]:][:len(keys[LINKS])]})

@@ -17,7 +17,8 @@ class Get:
     """One blob on one connection."""
 
     def __init__(self, ns, blob):
-        self.url, self.data = urllib.parse.urlsplit(blob.url), blob.data
+        self.blob, self.url, self.data = blob, urllib.parse.urlsplit(blob.url), blob.data
+        self.wrong = None  # behind which byte
         self.head, self.got = b"", None  # bytes of the body, once the head is over
         with rig.inside(ns):
             self.socket = socket.create_connection((self.url.hostname, self.url.port), 10)
@@ -26,10 +27,10 @@ class Get:
         self.socket.sendall(f"GET {self.url.path} HTTP/1.1\r\nHost: {self.url.netloc}\r\n\r\n".encode())
 
     def read(self, room):
-        """True after the last byte. Raises OSError for all that is not the blob."""
+        """True after the last byte. Raises ConnectionError for a body that is cut, OSError for all else that is not the blob."""
         piece = room[:self.socket.recv_into(room)]
         if not piece:
-            raise OSError(f"the connection ended after {self.got or 0} bytes")
+            raise ConnectionError(f"the connection ended after {self.got or 0} bytes")
         if self.got is None:
             head, end, piece = (self.head + piece).partition(b"\r\n\r\n")
             self.head = head
@@ -38,18 +39,21 @@ class Get:
             if not re.match(rb"HTTP/1.1 200 .*\ncontent-length: %d(\r|$)" % len(self.data), head, re.I | re.S):
                 raise OSError(f"it was answered {head[:200]} {piece[:300]}")
             self.got = 0
-        if not self.data.startswith(piece, self.got):
-            raise OSError(f"wrong bytes behind byte {self.got}")
+        if self.wrong is None and not self.data.startswith(piece, self.got):
+            self.wrong = self.got
         self.got += len(piece)
+        if self.got >= len(self.data) and self.wrong is not None:
+            raise OSError(f"a whole body with wrong bytes behind byte {self.wrong}")
         return self.got == len(self.data)
 
 
 class Reader:
-    """The client of one host, which asks for all its blobs `after` seconds from the start."""
+    """The client of one host, which asks for all its blobs `after` seconds from the start, and `retries` times
+    anew for one whose body was cut."""
 
-    def __init__(self, ns, blobs, after):
+    def __init__(self, ns, blobs, after, retries=0):
         self.gets = {Get(ns, blob) for blob in blobs}
-        self.after = after
+        self.ns, self.after, self.retries, self.retried = ns, after, retries, 0
         self.begin = self.end = self.error = None  # seconds from the start; why it did not get all
         self.given_up = False
 
@@ -61,22 +65,30 @@ class Reader:
 def read_all(readers, patience=900):
     """Until all are over."""
     room, start = memoryview(bytearray(rig.MIB)), time.monotonic()
+
+    def ask(reader, get):
+        reader.gets.add(get)
+        selector.register(get.socket, selectors.EVENT_READ, (reader, get))
+        with contextlib.suppress(OSError):  # read() meets it, too
+            get.ask()
     with selectors.DefaultSelector() as selector:
         while not all(reader.over for reader in readers) and time.monotonic() < start + patience:
             for reader in readers:
                 if reader.begin is None and time.monotonic() >= start + reader.after:
                     reader.begin = time.monotonic() - start
                     for get in reader.gets:
-                        selector.register(get.socket, selectors.EVENT_READ, (reader, get))
-                        with contextlib.suppress(OSError):  # read() meets it, too
-                            get.ask()
+                        ask(reader, get)
             for key, _ in selector.select(0.005):
                 reader, get = key.data
                 try:
                     if not get.read(room):
                         continue
                 except OSError as error:
-                    reader.error = str(error)
+                    if isinstance(error, ConnectionError) and reader.retried < reader.retries:
+                        reader.retried += 1
+                        ask(reader, Get(reader.ns, get.blob))
+                    else:
+                        reader.error = str(error)
                 selector.unregister(get.socket)
                 get.socket.close()
                 reader.gets.remove(get)

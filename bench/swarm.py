@@ -136,7 +136,8 @@ class Swarm:
         if fault:
             fault.prepare(work)
         rig.recycle_pages(self.rig.fast, sum(blob.size for blobs in work for blob in blobs))
-        clients = [readers.Reader(self.hosts[i + 1], blobs, i * stagger) for i, blobs in enumerate(work)]
+        retries = fault.retries() if fault else 0
+        clients = [readers.Reader(self.hosts[i + 1], blobs, i * stagger, retries) for i, blobs in enumerate(work)]
         busy = processors()
         reading = in_background(lambda: readers.read_all(clients))
         for number in fault.watch(clients) if fault else ():
