@@ -9,6 +9,8 @@ namespace fastreg::transfer {
 namespace {
 
 constexpr unsigned kDamagedMax = 3;
+/// Bytes that end a silence: less than any link's full packet. Who sends one now and then is as good as mute.
+constexpr std::uint64_t kSignOfLife = 1024;
 
 }  // namespace
 
@@ -19,13 +21,15 @@ bool Download::on_bytes(Instant now, const NodeId& from, RequestId id, std::uint
         context_.peer(from).on_pause(now);
         return true;
     }
-    request->got += n;
+    const std::uint64_t before = std::exchange(request->got, request->got + n);
+    const bool all = request->got >= grid_.size_of(request->chunk);
+    if (!all && request->got / kSignOfLife == before / kSignOfLife) return true;
     context_.peer(from).on_byte(now);
     if (request->abandoned && picker_.is_open(request->chunk)) {
         request->abandoned = false;  // it moves again before another was asked
         picker_.close(request->chunk);
     }
-    if (request->at_peer && request->got >= grid_.size_of(request->chunk)) {
+    if (request->at_peer && all) {
         on_sample(now, *request);
         requests_.landed(context_, *request);
     }

@@ -50,7 +50,9 @@ std::vector<Download::Choice> Download::choices(Instant now, std::size_t source_
         if (!peer.usable(now) || peer.outstanding() >= limit) continue;
         const bool stale = requests_.stale_at(node);
         if (!few && stale) continue;
-        const double cost = peer.cost(pacing_.tau()) * (stale ? kStaleCost : 1);
+        // Who was silent gets its next chance while there is something else to fetch meanwhile.
+        const bool risky = stale || (peer.on_probation() && picker_.open_count() <= context_.options.endgame_chunks);
+        const double cost = peer.cost(pacing_.tau()) * (risky ? kStaleCost : 1);
         peers.push_back({cost, context_.rng.next(), &node, &neighbour});
     }
     std::ranges::sort(peers, [](const Choice& a, const Choice& b) {

@@ -267,7 +267,7 @@ TEST_CASE("a chunk that a reader waits for is hedged to a second source") {
     const FetchChunk slow = rig.all<FetchChunk>()[0];
     for (int i = 0; i < 5; ++i) {  // bytes trickle in, so the peer is not silent
         rig.wait(40ms);
-        for (unsigned n = 1; n <= 2; ++n) rig.core.on_bytes(rig.now, node(n), slow.request, 1);
+        for (unsigned n = 1; n <= 2; ++n) rig.core.on_bytes(rig.now, node(n), slow.request, 1024);
     }
     std::vector<FetchChunk> copies;
     for (const FetchChunk& fetch : rig.all<FetchChunk>()) {

@@ -93,7 +93,7 @@ TEST_CASE("a node that stops answering costs its neighbours less than a second")
 }
 
 TEST_CASE("a node that sends a byte every 300 ms keeps no chunk for ever") {
-    // It is never silent, and its map is true: only the age of its requests gives it away.
+    // Its map is true, and it is never quite silent.
     const auto last_node = [](ChunkIndex chunks, std::uint64_t seed) {
         SwarmSim sim(small(12, chunks, seed));
         for (const std::size_t liar : {3U, 7U}) {
@@ -115,6 +115,27 @@ TEST_CASE("a node that sends a byte every 300 ms keeps no chunk for ever") {
         sum += took;
     }
     CHECK(sum / 10 <= 3.8);
+}
+
+TEST_CASE("four kinds of liars at once: nobody stands still for 500 ms") {
+    // A node's last chunk lay with the one that trickles for 8 tau, which on slow links was 2 s.
+    for (const std::uint64_t seed : {10U, 12U, 15U}) {
+        CAPTURE(seed);
+        SimOptions options = small(16, 192, seed);
+        options.blob_time = 10s;
+        SwarmSim sim(options);
+        sim.make_complete(1);
+        sim.fault(1).forged_chain = true;
+        sim.fault(5).silent = true;
+        sim.fault(9).trickles = true;
+        sim.fault(13).withholds_last = true;
+        for (std::size_t n = 2; n <= 16; ++n) sim.add_reader(n);
+        sim.run(60s);
+        CHECK(report(sim, "four liars of 16").unfinished == 0);
+        for (std::size_t n = 2; n <= 16; ++n) {
+            if (n % 4 != 1) CHECK(sim.outcome(n).stall <= 500ms);
+        }
+    }
 }
 
 TEST_CASE("a third of the swarm dies and a tenth lies: the rest finishes with the right bytes") {
