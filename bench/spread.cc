@@ -3,6 +3,8 @@
 // many had which part of the blob.
 //
 //   spread NODES BYTES BYTES_PER_SECOND RTT_US SEED [CONDITION]     the speed of each link, each way
+#include <unistd.h>
+
 #include <algorithm>
 #include <chrono>
 #include <cstdio>
@@ -102,6 +104,7 @@ int main(int argc, char** argv) {
     const Instant begin = sim.now();
     const Duration step = options.blob_time * 5 / 4 / static_cast<std::int64_t>(kMoments);
     std::vector<std::vector<double>> parts;  // at each moment, the share of the nodes that have each part
+    const bool watched = isatty(STDERR_FILENO) != 0;
     const auto look = [&] {
         std::vector<double> now(kParts, 0);
         for (std::size_t node = 1; node <= options.nodes; ++node) {
@@ -112,7 +115,7 @@ int main(int argc, char** argv) {
         }
         for (double& share : now) share /= static_cast<double>(options.nodes);
         parts.push_back(std::move(now));
-        std::fprintf(stderr, "\r%.1f s", seconds_of(sim.now() - begin));
+        if (watched) std::fprintf(stderr, "\r%.1f s", seconds_of(sim.now() - begin));
     };
     sim.stop_when = [&] {
         while (parts.size() < kMoments && sim.now() >= begin + step * static_cast<std::int64_t>(parts.size())) look();
@@ -121,7 +124,7 @@ int main(int argc, char** argv) {
     const auto real = std::chrono::steady_clock::now();
     sim.run(options.blob_time * 10);
     while (parts.size() < kMoments) look();
-    std::fprintf(stderr, "\n");
+    if (watched) std::fprintf(stderr, "\n");
 
     std::vector<double> took;
     Duration stall{};
