@@ -155,7 +155,7 @@ struct WrongHint {
     NodeId node;
 };
 
-/// Close the data link: no byte for 2 s on outstanding work. on_link_down() may follow.
+/// Close the data link: no byte for 2 s or more on outstanding work. on_link_down() may follow.
 struct DropLink {
     NodeId node;
     std::string why;

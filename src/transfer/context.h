@@ -12,6 +12,7 @@
 #include "transfer/actions.h"
 #include "transfer/local_blobs.h"
 #include "transfer/options.h"
+#include "transfer/patience.h"
 #include "transfer/peer.h"
 
 namespace fastreg::transfer {
@@ -29,6 +30,7 @@ struct Context {
     RequestId last_request = 0;
     std::size_t in_flight = 0;     // requests that count in O
     double seconds_per_byte = 0;   // of recent chunks; the first guess of a new download's tau
+    Patience patience{};
 
     [[nodiscard]] Peer& peer(const NodeId& id) { return peers.try_emplace(id, id).first->second; }
     [[nodiscard]] const Peer* find_peer(const NodeId& id) const {
@@ -44,6 +46,8 @@ struct Context {
         asked.on_request_ended();
         if (asked.outstanding() == 0) waited_for.erase(at);
     }
+    [[nodiscard]] Duration silent_after() const { return patience.silent_after(options); }
+    [[nodiscard]] Duration drop_after() const { return patience.drop_after(options); }
     /// Unknown zones count as near: a cluster without zones is one zone.
     [[nodiscard]] bool near(const NodeId& id) const {
         const auto it = zones.find(id);

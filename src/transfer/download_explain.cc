@@ -82,7 +82,7 @@ DownloadView Download::explain(Instant now) const {
             requests_.all(), [&](const Request& r) { return r.from == peer.node && r.at_peer; }));
         const Peer* known = context_.find_peer(peer.node);
         const Instant quiet = known != nullptr ? known->silent_since() : Instant::never();
-        if (quiet != Instant::never() && now >= quiet + context_.options.silent_after) told.silent = now - quiet;
+        if (quiet != Instant::never() && now >= quiet + context_.silent_after()) told.silent = now - quiet;
         if (known != nullptr) told.chunk_takes = known->service();
         view.peers.push_back(told);
     }

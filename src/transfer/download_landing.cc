@@ -24,7 +24,12 @@ bool Download::on_bytes(Instant now, const NodeId& from, RequestId id, std::uint
     const std::uint64_t before = std::exchange(request->got, request->got + n);
     const bool all = request->got >= grid_.size_of(request->chunk);
     if (!all && request->got / kSignOfLife == before / kSignOfLife) return true;
-    context_.peer(from).on_byte(now);
+    Peer& peer = context_.peer(from);
+    // Of a chunk that is told of as a whole, as by RDMA, nobody knows when it began.
+    if (before < kSignOfLife && !all && request->at_peer) {
+        context_.patience.on_answer(now - peer.silent_since(), context_.options);
+    }
+    peer.on_byte(now);
     if (request->abandoned && picker_.is_open(request->chunk)) {
         request->abandoned = false;  // it moves again before another was asked
         picker_.close(request->chunk);
@@ -149,6 +154,10 @@ void Download::on_stored(Instant now, const NodeId& from, ChunkIndex chunk, Outb
         found = false;
         for (const Request& request : requests_.all()) {
             if (request.chunk != chunk) continue;
+            if (request.at_peer && now > request.sent + pacing_.tau()) {
+                const double share = static_cast<double>(request.got) / static_cast<double>(grid_.size_of(chunk));
+                context_.peer(request.from).on_overtaken(now - request.sent, share);
+            }
             cancel_request(request, out);
             found = true;
             break;

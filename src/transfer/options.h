@@ -36,7 +36,7 @@ struct Options {
     std::size_t offers_open = 4;   // that wait for their chunk; each has an upload slot
 
     // Silence, hedges, failure.
-    Duration silent_after = 400ms;  // no byte on outstanding work: move it
+    Duration silent_after = 400ms;  // no byte on outstanding work: move it; longer on slow links (patience.h)
     Duration drop_after = 2s;       // and close the link
     Duration hedge_floor = 150ms;
     double hedge_share = 0.05;

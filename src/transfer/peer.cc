@@ -11,8 +11,14 @@ void Peer::on_round_trip(Duration took) {
 
 void Peer::on_chunk_arrived(Duration took) {
     samples_[sample_count_++ % kSamples] = took;
-    service_ = service_.count() == 0 ? took : service_ + (took - service_) / 4;
+    add_to_service(took);
 }
+
+void Peer::on_overtaken(Duration took, double share) {
+    add_to_service(std::chrono::duration_cast<Duration>(took / std::max(share, 0.25)));
+}
+
+void Peer::add_to_service(Duration took) { service_ = service_.count() == 0 ? took : service_ + (took - service_) / 4; }
 
 Duration Peer::p90() const {
     const std::size_t count = std::min(sample_count_, kSamples);

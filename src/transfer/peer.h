@@ -25,6 +25,9 @@ class Peer {
     void on_round_trip(Duration took);
     /// A whole chunk arrived `took` after it was asked for.
     void on_chunk_arrived(Duration took);
+    /// Another node's copy came first, when `share` of this one was there after `took`. Else a slow peer would never be
+    /// measured, and go on to look as good as a new one. Counts for service() alone.
+    void on_overtaken(Duration took, double share);
     /// The least round trip seen; zero before the first.
     [[nodiscard]] Duration rtt() const { return rtt_; }
     /// EWMA of request-to-complete; zero before the first.
@@ -72,6 +75,8 @@ class Peer {
     std::string lie;
 
   private:
+    void add_to_service(Duration took);
+
     static constexpr std::size_t kSamples = 16;
 
     NodeId id_;

@@ -152,7 +152,9 @@ void Seeder::note_copy(Seed& seed, Leech& leech, ChunkIndex chunk) {
 void Seeder::forget_copy(Seed& seed, Leech& leech, ChunkIndex chunk) {
     if (!leech.has.has(chunk)) return;
     leech.has.clear(chunk);
-    if (seed.offering && seed.copies[chunk] > 0) --seed.copies[chunk];
+    if (!seed.offering || seed.copies[chunk] == 0) return;
+    // It may never have left this node: what a deceived one had of it was forged.
+    if (--seed.copies[chunk] == 0) seed.given.clear(chunk);
 }
 
 void Seeder::on_map(Instant now, const NodeId& from, const wire::Map& message, Outbox& out) {
@@ -229,7 +231,7 @@ void Seeder::leave(Seed& seed, const NodeId& node, bool finished) {
     } else if (seed.offering) {
         for (ChunkIndex i = it->second.has.first_set(); i < it->second.has.count();
              i = it->second.has.first_set(i + 1)) {
-            if (seed.copies[i] > 0) --seed.copies[i];
+            forget_copy(seed, it->second, i);
         }
     }
     seed.leeches.erase(it);

@@ -245,15 +245,15 @@ void Transfer::on_deadline(Instant now, Outbox& out) {
     for (const NodeId& node : impl_->context.waited_for) {
         Peer& peer = impl_->context.peer(node);
         const Instant since = peer.silent_since();
-        if (now >= since + impl_->context.options.drop_after) {
+        if (now >= since + impl_->context.drop_after()) {
             gone.push_back(node);
-        } else if (!peer.moved() && now >= since + impl_->context.options.silent_after) {
+        } else if (!peer.moved() && now >= since + impl_->context.silent_after()) {
             peer.put_on_probation(now, kNextTrial);
             for (auto& [digest, download] : impl_->downloads) download->on_node_silent(now, node, out);
         }
     }
     for (const NodeId& node : gone) {
-        out.push_back(DropLink{node, "no byte for 2 s on outstanding chunks"});
+        out.push_back(DropLink{node, "no byte for 2 s or more on outstanding chunks"});
         impl_->node_gone(now, node, out);
     }
     impl_->seeder.on_deadline(now, out);
@@ -267,8 +267,8 @@ Instant Transfer::next_deadline() const {
     if (impl_->held_back) next = std::min(next, impl_->context.options.receiving->ready());
     for (const NodeId& node : impl_->context.waited_for) {
         const Peer& peer = impl_->context.peer(node);
-        const Options& options = impl_->context.options;
-        next = std::min(next, peer.silent_since() + (peer.moved() ? options.drop_after : options.silent_after));
+        const Context& context = impl_->context;
+        next = std::min(next, peer.silent_since() + (peer.moved() ? context.drop_after() : context.silent_after()));
     }
     return next == Instant::never() ? next : std::max(next, impl_->ran + kDeadlineStep);
 }

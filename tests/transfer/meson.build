@@ -7,6 +7,7 @@ test('transfer', executable(
   'download_test.cc',
   'pacing_test.cc',
   'pass_test.cc',
+  'patience_test.cc',
   'peer_test.cc',
   'picker_test.cc',
   'second_copies_test.cc',

@@ -81,6 +81,20 @@ TEST_CASE("a forged chain is found out within a few chunks, and none of those is
     }
 }
 
+TEST_CASE("the source offers the chunks that deceived nodes said they had") {
+    // It took them for given. Each then came only when the readers had waited for it, and all asked the source.
+    SwarmSim sim(small(100, 256));
+    for (const std::size_t n : {11U, 61U}) {
+        sim.make_complete(n);
+        sim.fault(n).forged_chain = true;
+    }
+    for (std::size_t n = 1; n <= 100; ++n) sim.add_reader(n);
+    sim.run(60s);
+    const auto r = report(sim, "two forgers of 100");
+    CHECK(r.unfinished == 0);
+    CHECK(r.max <= 1.5);
+}
+
 TEST_CASE("a node that stops answering costs its neighbours less than a second") {
     // A stopped process keeps its sockets open; nothing but silence tells.
     SwarmSim sim(small(12));
@@ -223,6 +237,18 @@ TEST_CASE("one node with a hundredth of the uplink does not hold up the others")
     CHECK(r.p50 <= 1.25);
     CHECK(r.max <= 1.8);
     CHECK(r.duplicates <= 0.03);
+}
+
+TEST_CASE("a slow node is demoted though no chunk of it ever arrives") {
+    // Each was overtaken by a second copy first, so it was never measured, and had the best cost of all.
+    const auto last_node = [](double uplink) {
+        SwarmSim sim(small(32, 256));
+        for (const std::size_t n : {5U, 15U}) sim.fault(n).uplink = uplink;
+        for (std::size_t n = 1; n <= 32; ++n) sim.add_reader(n);
+        sim.run(60s);
+        return report(sim, "two of 32 may be slow").max;
+    };
+    CHECK(last_node(0.01) <= 1.12 * last_node(1));
 }
 
 TEST_CASE("the source may die as soon as one copy of every chunk is out" * doctest::test_suite("long")) {
