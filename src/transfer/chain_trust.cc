@@ -128,8 +128,9 @@ std::optional<ChunkIndex> ChainTrust::deciding_chunk(ChunkIndex first, ByteView 
 
 void ChainTrust::refute(ChunkIndex chunk, const NodeId& winner) {
     if (refuted_.size() == kRefutedMax) refuted_.erase(refuted_.begin());
-    const ByteView link = start_of(chunk);
-    refuted_.emplace_back(offset_of(chunk - 1), Bytes(link.begin(), link.end()));
+    // Only the two together are known to be false: liars may have made up the end behind a true start.
+    const ByteView both = links().subspan(offset_of(chunk - 1), link_ + end_of(chunk).size());
+    refuted_.emplace_back(offset_of(chunk - 1), Bytes(both.begin(), both.end()));
     std::erase_if(claims_, [&](const Claim& claim) { return refuted(claim); });
     caught_.erase(winner);
     winner_ = winner;

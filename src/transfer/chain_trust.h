@@ -58,8 +58,8 @@ class ChainTrust {
     /// The first chunk that begins at different links and ends in the same one, or in the digest. Short of a collision
     /// of the hash there are bytes for only one of the two.
     [[nodiscard]] std::optional<ChunkIndex> deciding_chunk(ChunkIndex first, ByteView other) const;
-    /// `winner` had bytes for that chunk by its links. The adopted ones are given up, no claim with this start of the
-    /// chunk is heard again, and that of the winner needs no second voice.
+    /// `winner` had bytes for that chunk by its links. The adopted ones are given up, no claim with the same two
+    /// around that chunk is heard again, and that of the winner needs no second voice.
     void refute(ChunkIndex chunk, const NodeId& winner);
 
     /// Who gave the adopted links, and whether as an authority; empty when they are own.

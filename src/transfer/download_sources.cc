@@ -94,8 +94,8 @@ void Download::remove_neighbour(Instant now, const NodeId& node, Duration back_o
     forget_requests_of(now, node, true, out);
     Neighbour* neighbour = swarm_.find(node);
     if (neighbour != nullptr && neighbour->answered && size_) picker_.on_map_gone(neighbour->has);
-    swarm_.remove(now, node, back_off);
     if (neighbour != nullptr) dissent_.erase(node);
+    swarm_.remove(now, node, back_off);
     if (few_sources()) {
         lookup_wait_ = context_.options.lookup_first;
         next_lookup_ = std::min(next_lookup_, now + lookup_wait_);

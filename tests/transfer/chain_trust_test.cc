@@ -186,3 +186,13 @@ TEST_CASE("a refuted chain is not believed again, however many give it") {
     trust.on_links(giver(2), false, 0, truth);
     CHECK(std::ranges::equal(trust.links(), truth));
 }
+
+TEST_CASE("two liars that refute each other do not take the true chain with them") {
+    // The one makes up an end for a true start, and the other has bytes that lead to that end from elsewhere.
+    ChainTrust trust(HashAlg::sha256, kGrid);
+    trust.on_links(giver(1), true, 0, links_of(5));
+    REQUIRE(trust.deciding_chunk(0, links_of(4)) == 4);
+    trust.refute(4, giver(2));
+    trust.on_links(giver(3), true, 0, links_of());
+    CHECK(std::ranges::equal(trust.links(), links_of()));
+}
