@@ -80,9 +80,7 @@ void Download::on_opened(Instant now, const Status& status, ChunkMap have, Outbo
     for (ChunkIndex i = have_.first_set(); i < have_.count(); i = have_.first_set(i + 1)) {
         picker_.close(i);
     }
-    if (have_.set_count() != 0) {
-        for (const auto& [node, neighbour] : swarm_.all()) send_map(node, out);
-    }
+    if (have_.set_count() != 0) send_map_to_all(out);
     report_progress(out);
     finish_if_complete(out);
     alive_at_ = now;

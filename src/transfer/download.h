@@ -152,6 +152,7 @@ class Download {
 
     // download_maps.cc
     void send_map(const NodeId& node, Outbox& out) const;
+    void send_map_to_all(Outbox& out) const;
     [[nodiscard]] bool takes_offers(const Neighbour& neighbour) const;
     void decline_offers(const NodeId& node, Neighbour& neighbour, Outbox& out);
     void flush_haves(Outbox& out);
@@ -192,6 +193,9 @@ class Download {
     void cancel_request(const Request& request, Outbox& out);
     /// The reference is good until the next request begins or ends.
     Request& ask(Instant now, const NodeId& node, ChunkIndex chunk, bool window, bool extra, Outbox& out);
+    /// The two halves of ask(), for who changes the order before it goes.
+    Request& begin_request(Instant now, const NodeId& node, ChunkIndex chunk, bool extra, Outbox& out);
+    [[nodiscard]] FetchChunk order_for(const Request& request) const;
 
     // download_slow.cc
     void mark_stale(Instant now);
@@ -210,6 +214,8 @@ class Download {
     // download_chain.cc
     void ask_for_chain(Instant now, Outbox& out);
     void ask_chain_of(Instant now, const NodeId& node, Neighbour& neighbour, Outbox& out);
+    /// Before the chain is given up: what is here was verified by them.
+    void remember_links();
     void chain_dropped(Outbox& out);
     void absolve_suspects();
     [[nodiscard]] bool chain_in_doubt(Instant now) const;

@@ -21,7 +21,7 @@ void Download::on_bad_chunk(Instant now, const NodeId& from, ChunkIndex chunk, O
     if (giver == trust_.givers().end() || !giver->second) return on_dissent(now, from, chunk, out);
     // Links that the sender had to make itself: no doubt. Others may give the same chain and be right.
     blame(now, from, does_not_hold(chunk), out);
-    limbo_links_.assign(trust_.links().begin(), trust_.links().end());
+    remember_links();
     trust_.drop({{from, true}});
     chain_dropped(out);
 }

@@ -129,10 +129,12 @@ void Download::reconsider_chain(Instant now, Outbox& out) {
 void Download::set_chain_aside(Instant now, Outbox& out) {
     stored_at_ = now;
     chain_aside_at_ = now;
-    limbo_links_.assign(trust_.links().begin(), trust_.links().end());
+    remember_links();
     trust_.set_aside();
     chain_dropped(out);
 }
+
+void Download::remember_links() { limbo_links_.assign(trust_.links().begin(), trust_.links().end()); }
 
 void Download::chain_dropped(Outbox& out) {
     while (!requests_.all().empty()) cancel_request(requests_.all().front(), out);
@@ -144,7 +146,7 @@ void Download::chain_dropped(Outbox& out) {
     if (window_ > 0) doubt_passed();
     std::erase_if(fresh_, [&](ChunkIndex i) { return limbo_.has(i); });
     absolve_suspects();
-    for (const auto& [node, neighbour] : swarm_.all()) send_map(node, out);  // withdraws what is in doubt
+    send_map_to_all(out);  // withdraws what is in doubt
     end_dissent(out);
 }
 
@@ -157,7 +159,7 @@ void Download::on_unlike(std::vector<ChunkIndex> chunks, Outbox& out) {
         if (requests_.live_copies(i) == 0) picker_.reopen(i);
     }
     std::erase_if(fresh_, [&](ChunkIndex i) { return !have_.has(i); });
-    for (const auto& [node, neighbour] : swarm_.all()) send_map(node, out);
+    send_map_to_all(out);
     out.push_back(Unverify{digest_, std::move(chunks)});
     report_progress(out);
 }
@@ -178,9 +180,7 @@ void Download::settle_limbo(Outbox& out) {
         }
     }
     if (limbo_.set_count() == 0) limbo_links_.clear();
-    if (have_.set_count() != had && window_ == 0) {
-        for (const auto& [node, neighbour] : swarm_.all()) send_map(node, out);  // they were withdrawn
-    }
+    if (have_.set_count() != had && window_ == 0) send_map_to_all(out);  // they were withdrawn
     if (!lost.empty()) out.push_back(Unverify{digest_, std::move(lost)});
     report_progress(out);
     finish_if_complete(out);

@@ -89,10 +89,12 @@ bool Download::ask_trial(Instant now, Outbox& out) {
         if (requests_.asked(node, *dissent.deciding)) continue;
         dissent.trial_pause = std::clamp(dissent.trial_pause * 2, kTrialRetry, kTrialRetryMax);
         dissent.next_trial = now + dissent.trial_pause;
-        ask(now, node, *dissent.deciding, false, true, out).trial = true;
-        auto& fetch = std::get<FetchChunk>(out.back());
-        fetch.start_link = dissent.start;
-        fetch.urgent = fetch.trial = true;
+        Request& request = begin_request(now, node, *dissent.deciding, true, out);
+        request.trial = true;
+        FetchChunk order = order_for(request);
+        order.start_link = dissent.start;
+        order.urgent = true;
+        out.push_back(std::move(order));
         return true;
     }
     return false;
@@ -103,14 +105,13 @@ void Download::on_trial(Instant now, const NodeId& from, ChunkIndex chunk, bool 
         dissent_.erase(from);
         return suspect(now, from, chunk, out);
     }
-    // Of several givers it is not known who gave that link.
     const std::map<NodeId, bool> givers = trust_.givers();
-    limbo_links_.assign(trust_.links().begin(), trust_.links().end());
+    remember_links();
     trust_.refute(chunk, from);
     stored_at_ = now;
     chain_dropped(out);
     deciding_ = chunk;  // its deceived neighbours wait for it
-    if (givers.size() == 1 && givers.begin()->second) {
+    if (givers.size() == 1 && givers.begin()->second) {  // of several it is not known who gave that link
         blame(now, givers.begin()->first, "gave a chain that does not lead to the digest", out);
     }
     if (Neighbour* neighbour = swarm_.find(from)) ask_chain_of(now, from, *neighbour, out);
@@ -123,8 +124,9 @@ bool Download::ask_deciding(Instant now, const std::vector<Choice>& peers, Outbo
     const auto with = std::ranges::find_if(peers, [&](const Choice& c) { return c.neighbour->has.has(chunk); });
     const std::optional<NodeId> source = with != peers.end() ? *with->node : source_for_reader(now, chunk);
     if (!source || requests_.asked(*source, chunk)) return false;
-    ask(now, *source, chunk, false, false, out);
-    std::get<FetchChunk>(out.back()).urgent = true;
+    FetchChunk order = order_for(begin_request(now, *source, chunk, false, out));
+    order.urgent = true;
+    out.push_back(std::move(order));
     return true;
 }
 

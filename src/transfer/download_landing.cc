@@ -126,13 +126,11 @@ void Download::on_first_hand(Instant now, ChunkIndex chunk, Bytes end_link, Outb
     if (!size_ || !opened_ || over_ || chunk >= grid_.count()) return;
     const bool was_first_hand = first_hand();
     if (!grid_.is_last(chunk)) {
-        if (trust_.refuted_by(chunk, end_link)) limbo_links_.assign(trust_.links().begin(), trust_.links().end());
+        if (trust_.refuted_by(chunk, end_link)) remember_links();
         if (!trust_.add_own(chunk, end_link)) chain_dropped(out);
     }
     ++upstream_chunks_;
-    if (!was_first_hand) {
-        for (const auto& [node, neighbour] : swarm_.all()) send_map(node, out);
-    }
+    if (!was_first_hand) send_map_to_all(out);
     settle_limbo(out);
     if (!trust_.usable(chunk) || have_.has(chunk)) return;
     if (!grid_.is_last(chunk) && !std::ranges::equal(trust_.end_of(chunk), end_link)) return;

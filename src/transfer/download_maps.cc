@@ -25,6 +25,10 @@ void Download::send_map(const NodeId& node, Outbox& out) const {
     context_.send(out, node, std::move(map));
 }
 
+void Download::send_map_to_all(Outbox& out) const {
+    for (const auto& [node, neighbour] : swarm_.all()) send_map(node, out);
+}
+
 void Download::on_interest(Instant now, const NodeId& from, const wire::Interest& message, Outbox& out) {
     if (over_) return;
     if (size_ && message.size != 0 && message.size != *size_) return;  // see on_map()

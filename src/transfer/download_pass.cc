@@ -27,9 +27,7 @@ void Download::pass(Instant now, const ChunkMap& begun, ChunkIndex window, Outbo
             picker_.reopen(i);
         }
     }
-    if (told) {
-        for (const auto& [node, neighbour] : swarm_.all()) send_map(node, out);  // nothing can be had from here now
-    }
+    if (told) send_map_to_all(out);  // nothing can be had from here now
     for (auto& [node, neighbour] : swarm_.all()) {
         if (neighbour.offering) decline_offers(node, neighbour, out);
     }
@@ -56,7 +54,7 @@ void Download::keep(Instant now, const ChunkMap& have, Outbox& out) {
             picker_.reopen(i);
         }
     }
-    for (const auto& [node, neighbour] : swarm_.all()) send_map(node, out);
+    send_map_to_all(out);
     alive_at_ = now;
     report_progress(out);
     finish_if_complete(out);

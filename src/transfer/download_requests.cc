@@ -7,6 +7,13 @@
 namespace fastreg::transfer {
 
 Request& Download::ask(Instant now, const NodeId& node, ChunkIndex chunk, bool window, bool extra, Outbox& out) {
+    Request& request = begin_request(now, node, chunk, extra, out);
+    request.window = window;
+    out.push_back(order_for(request));
+    return request;
+}
+
+Request& Download::begin_request(Instant now, const NodeId& node, ChunkIndex chunk, bool extra, Outbox& out) {
     // A copy asked of a node that fell silent is given up now, except the one that probes it.
     if (!extra) {
         std::vector<RequestId> given_up;
@@ -22,21 +29,24 @@ Request& Download::ask(Instant now, const NodeId& node, ChunkIndex chunk, bool w
     context_.pay_for(now, grid_.size_of(chunk));
     picker_.close(chunk);
     Request& request = requests_.add(now, context_, node, chunk);
-    request.window = window;
     request.extra = extra;
-    const ByteView start = trust_.start_of(chunk);
-    const ByteView end = trust_.end_of(chunk);
-    const std::vector<ChunkIndex> waiting = heads();
-    out.push_back(FetchChunk{node,
-                             request.id,
-                             digest_,
-                             *size_,
-                             chunk,
-                             Bytes(start.begin(), start.end()),
-                             Bytes(end.begin(), end.end()),
-                             std::ranges::find(waiting, chunk) != waiting.end(),
-                             extra});
     return request;
+}
+
+FetchChunk Download::order_for(const Request& request) const {
+    const ByteView start = trust_.start_of(request.chunk);
+    const ByteView end = trust_.end_of(request.chunk);
+    const std::vector<ChunkIndex> waiting = heads();
+    return {.from = request.from,
+            .request = request.id,
+            .digest = digest_,
+            .size = *size_,
+            .chunk = request.chunk,
+            .start_link = Bytes(start.begin(), start.end()),
+            .end_link = Bytes(end.begin(), end.end()),
+            .urgent = std::ranges::find(waiting, request.chunk) != waiting.end(),
+            .second_copy = request.extra,
+            .trial = request.trial};
 }
 
 void Download::on_busy(Instant now, const NodeId& from, const wire::Busy& message, Outbox& out) {
