@@ -249,4 +249,11 @@ inline std::string blob_path(const Digest& digest) {
            digest.hex().substr(0, 2) + "/" + digest.hex();
 }
 
+/// The file has the bytes of that chunk.
+inline bool holds(const Partial& partial, const TestBlob& blob, ChunkIndex i) {
+    Bytes data(blob.grid.size_of(i));
+    const auto got = partial.file()->pread(data, blob.grid.offset_of(i));
+    return got && *got == data.size() && std::ranges::equal(data, blob.chunk(i));
+}
+
 }  // namespace fastreg::store
