@@ -10,6 +10,7 @@ import functools
 import glob
 import hashlib
 import json
+import mmap
 import os
 import platform
 import random
@@ -440,17 +441,20 @@ def random_file(path, size):
 
 
 def recycle_pages(folder, size):
-    """Writes and removes a file: what is written next gets these pages, not ones fresh from the host.
+    """Writes a file on a tmpfs and frees its pages: what is written next gets these, not ones fresh from the host.
 
     A virtual machine's first touch of a page costs more than all that is measured; without this the
-    runs tell who was given fresh pages.
+    runs tell who was given fresh pages. One page in 64 is kept until the next call, for a guest with free page
+    reporting gives every free 2 MiB back to its host within seconds.
     """
-    path = os.path.join(folder, "pages")
-    piece = bytes(MIB)
-    with open(path, "wb") as f:
-        for _ in range(size // MIB):
+    piece = bytes(64 * mmap.PAGESIZE)
+    starts = range(0, size + size // 32, len(piece))
+    with open(os.path.join(folder, "pages"), "w+b", buffering=0) as f:
+        for _ in starts:
             f.write(piece)
-    os.unlink(path)
+        with mmap.mmap(f.fileno(), 0) as pages:
+            for start in starts:
+                pages.madvise(mmap.MADV_REMOVE, start + mmap.PAGESIZE, len(piece) - mmap.PAGESIZE)
 
 
 def digest_of_file(path):
