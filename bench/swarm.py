@@ -129,10 +129,11 @@ class Swarm:
         source = link * self.source / self.mbit
         return max(size / source, size / link, self.count * size / (source + self.count * link))
 
-    def pull_everywhere(self, work, stagger=0.0, fault=None):
+    def pull_everywhere(self, work, stagger=0.0, fault=None, links=None):
         """What host `number` is to fetch is `work[number - 1]`, a list of Blob: all at once, or one host every `stagger`
         seconds. Each host's (begin, end) in seconds since the first began, None for one that `fault` (faults.py) has
-        lost, and the share of the processors in use. Every byte is compared."""
+        lost, and the share of the processors in use. Every byte is compared. `links`: downlinks.Downlinks to fill, where
+        there is no fault."""
         if fault:
             fault.prepare(work)
         rig.recycle_pages(self.rig.fast, sum(blob.size for blobs in work for blob in blobs))
@@ -142,6 +143,8 @@ class Swarm:
         reading = in_background(lambda: readers.read_all(clients))
         for number in fault.watch(clients) if fault else ():
             clients[number - 1].given_up = True
+        if links:
+            links.watch(reading.is_alive)
         reading.join()
         busy = processors(busy)
         for number, client in enumerate(clients, 1):
@@ -220,7 +223,7 @@ class Swarm:
             return len(re.findall(rf'"GET /v2/\S*/blobs/{blob.digest}\S* HTTP/1.1" 20\d \d+', f.read()))
 
     def _joined(self, first, flags):
-        nodes = []
+        nodes, flags = [], ["--io-threads", "1", *flags]  # a node would take all processors for its own
         for number in range(first, len(self.hosts)):
             nodes.append(self.rig.node(f"n{number}", self.hosts[number], self.address(number), flags=flags,
                                        join=nodes[0] if nodes else None))

@@ -65,6 +65,19 @@ def test_every_system_brings_the_blob_over_the_same_links():
     equal(namespaces(rig) + folders(rig) + processes(rig), [], "left behind")
 
 
+def test_the_profile_accounts_for_the_time_of_each_node():
+    """From its own beginning, which for some is later."""
+    rig = start("--rate", "20", "--size", "6", "--stagger", "0.5", "--profile")
+    said = rig.communicate(timeout=120 * PATIENCE)[0]
+    equal(rig.returncode, 0, said)
+    bound = float(re.search(r"less than ([\d.]+) s", said)[1])
+    p50, last = map(float, re.search(r"^fastreg +([\d.]+) +[\d.]+ +([\d.]+)", said, re.M).groups())
+    more, *idle = map(float, re.findall(r"(-?[\d.]+) (?:more bytes|idle)", said))
+    equal(len(idle), 3, said)
+    check(0.9 < (1 + more) * bound / (6 * 8 * 1.048576 / 20) < 1.5, f"its bytes are about the blob's: {said}")
+    check(p50 * 2 / 3 <= 1 + more + sum(idle) <= last + 0.01, f"the parts are the nodes' mean time: {said}")
+
+
 def test_an_interrupted_run_leaves_nothing():
     for number in (signal.SIGINT, signal.SIGTERM):
         rig = in_the_middle_of_a_fan_out()
