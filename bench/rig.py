@@ -440,18 +440,21 @@ def random_file(path, size):
     return "sha256:" + digest.hexdigest()
 
 
-def recycle_pages(folder, size):
-    """Writes a file on a tmpfs and frees its pages: what is written next gets these, not ones fresh from the host.
+def recycle_pages(folder, size, lasting=False):
+    """Writes a file and frees its pages: what is written next gets these, not ones fresh from the host.
 
     A virtual machine's first touch of a page costs more than all that is measured; without this the
-    runs tell who was given fresh pages. One page in 64 is kept until the next call, for a guest with free page
-    reporting gives every free 2 MiB back to its host within seconds.
+    runs tell who was given fresh pages. A guest with free page reporting gives every free 2 MiB back to its host
+    within seconds; `lasting`, for a tmpfs, prevents that by keeping one page in 64 until the next call.
     """
     piece = bytes(64 * mmap.PAGESIZE)
     starts = range(0, size + size // 32, len(piece))
     with open(os.path.join(folder, "pages"), "w+b", buffering=0) as f:
         for _ in starts:
             f.write(piece)
+        if not lasting:
+            os.unlink(f.name)
+            return
         with mmap.mmap(f.fileno(), 0) as pages:
             for start in starts:
                 pages.madvise(mmap.MADV_REMOVE, start + mmap.PAGESIZE, len(piece) - mmap.PAGESIZE)

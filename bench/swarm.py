@@ -136,7 +136,7 @@ class Swarm:
         there is no fault."""
         if fault:
             fault.prepare(work)
-        rig.recycle_pages(self.rig.fast, sum(blob.size for blobs in work for blob in blobs))
+        rig.recycle_pages(self.rig.fast, sum(blob.size for blobs in work for blob in blobs), lasting=True)
         retries = fault.retries() if fault else 0
         clients = [readers.Reader(self.hosts[i + 1], blobs, i * stagger, retries) for i, blobs in enumerate(work)]
         busy = processors()
