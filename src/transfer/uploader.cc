@@ -19,7 +19,7 @@ bool Uploader::on_get_chunk(Instant now, const NodeId& from, const wire::GetChun
     const auto waits = static_cast<std::size_t>(std::ranges::count_if(
         serves_, [&](const Serve& s) { return s.to == from && !s.active; }));
     Serve serve{from, message, false, offered, now};
-    const bool starts = may_start(now, serve);
+    const bool starts = may_start(slots_in_use(now), serve);
     const bool may_wait = offered || (!crowded(from) && waits < context_.options.waiting_per_peer);
     if (of_asker >= context_.options.inbound_max || (!starts && !may_wait)) {
         wire::Busy busy{message.request, message.digest, instead};
@@ -28,17 +28,20 @@ bool Uploader::on_get_chunk(Instant now, const NodeId& from, const wire::GetChun
         return false;
     }
     serves_.push_back(std::move(serve));
-    if (starts) start(now, serves_.back(), out);
+    if (starts) start(now, serves_.end() - 1, out);
     return true;
 }
 
-bool Uploader::may_start(Instant now, const Serve& serve) const {
+std::size_t Uploader::slots_in_use(Instant now) const {
     // Who takes its chunk much more slowly than others, or not at all, keeps no slot from them.
     const Duration slow = std::max<Duration>(kSlowServeMin, usual_ * kSlowServe);
-    const auto running = static_cast<std::size_t>(std::ranges::count_if(
+    return static_cast<std::size_t>(std::ranges::count_if(
         serves_, [&](const Serve& s) { return s.active && now < s.started + slow; }));
-    if (running >= context_.options.upload_slots_max) return false;
-    if (running < context_.options.upload_slots) return true;
+}
+
+bool Uploader::may_start(std::size_t in_use, const Serve& serve) const {
+    if (in_use >= context_.options.upload_slots_max) return false;
+    if (in_use < context_.options.upload_slots) return true;
     // A reader's next chunk, an offer, or the first of a node that would wait behind one other node's queue.
     if (serve.ask.urgent || serve.offered) return true;
     const bool has_slot = std::ranges::any_of(
@@ -59,7 +62,14 @@ bool Uploader::crowded(const NodeId& from) const {
     return false;
 }
 
-void Uploader::start(Instant now, Serve& serve, Outbox& out) {
+void Uploader::start(Instant now, std::vector<Serve>::iterator next, Outbox& out) {
+    const auto first_waiting = std::ranges::find(serves_, false, &Serve::active);
+    const auto others = first_waiting + 1;
+    std::rotate(first_waiting, next, next + 1);
+    Serve& serve = *first_waiting;
+    // Its node goes to the end of the line with all that it still waits for. In order of arrival, a node could get
+    // nothing for as long as the requests of all others take, and would drop the link for that silence.
+    std::stable_partition(others, serves_.end(), [&](const Serve& other) { return other.to != serve.to; });
     serve.active = true;
     serve.started = now;
     const ChunkGrid grid(serve.ask.size);
@@ -68,23 +78,25 @@ void Uploader::start(Instant now, Serve& serve, Outbox& out) {
                              serve.ask.urgent});
 }
 
-void Uploader::start_waiting(Instant now, Outbox& out) {
-    for (;;) {
-        Serve* best = nullptr;
-        std::size_t best_active = 0;
-        for (Serve& serve : serves_) {
-            if (serve.active) continue;
-            const auto active_there = static_cast<std::size_t>(std::ranges::count_if(
-                serves_, [&](const Serve& s) { return s.active && s.to == serve.to; }));
-            const bool better = best == nullptr || (serve.ask.urgent && !best->ask.urgent) ||
-                                (serve.ask.urgent == best->ask.urgent && active_there < best_active);
-            if (!better) continue;
-            best = &serve;
-            best_active = active_there;
-        }
-        if (best == nullptr || !may_start(now, *best)) return;
-        start(now, *best, out);
+std::vector<Uploader::Serve>::iterator Uploader::next_in_turn(Instant now) {
+    const std::size_t in_use = slots_in_use(now);
+    const auto waiting = std::ranges::find(serves_, false, &Serve::active);
+    auto best = serves_.end();
+    auto best_active = PTRDIFF_MAX;
+    for (auto it = waiting; it != serves_.end(); ++it) {
+        if (!may_start(in_use, *it)) continue;
+        const auto active_there = std::ranges::count(serves_.begin(), waiting, it->to, &Serve::to);
+        const bool same_node = best != serves_.end() && best->to == it->to;
+        const bool before_its_others = same_node && it->ask.urgent && !best->ask.urgent;
+        if (active_there >= best_active && !before_its_others) continue;
+        best = it;
+        best_active = active_there;
     }
+    return best;
+}
+
+void Uploader::start_waiting(Instant now, Outbox& out) {
+    for (auto next = next_in_turn(now); next != serves_.end(); next = next_in_turn(now)) start(now, next, out);
 }
 
 std::optional<Uploader::Served> Uploader::on_cancel(Instant now, const NodeId& from, RequestId request, Outbox& out) {

@@ -44,14 +44,17 @@ class Uploader {
         bool offered = false;
         Instant started;
     };
-    [[nodiscard]] bool may_start(Instant now, const Serve& serve) const;
+    [[nodiscard]] std::size_t slots_in_use(Instant now) const;
+    [[nodiscard]] bool may_start(std::size_t in_use, const Serve& serve) const;
     [[nodiscard]] bool crowded(const NodeId& from) const;
-    void start(Instant now, Serve& serve, Outbox& out);
+    /// Of those that wait and may start: of the first node in line with the fewest slots, an urgent one before others.
+    [[nodiscard]] std::vector<Serve>::iterator next_in_turn(Instant now);
+    void start(Instant now, std::vector<Serve>::iterator next, Outbox& out);
     void start_waiting(Instant now, Outbox& out);
     [[nodiscard]] std::vector<Serve>::iterator find(const NodeId& to, RequestId request);
 
     Context& context_;
-    std::vector<Serve> serves_;  // in order of arrival
+    std::vector<Serve> serves_;  // the active ones, then the line of those that wait
     Duration usual_{};  // from a chunk's start to its end; zero before the first
 };
 

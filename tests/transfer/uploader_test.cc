@@ -129,3 +129,22 @@ TEST_CASE("no peer fills the queue") {
     CHECK(rig.uploader.active() + rig.uploader.waiting() <= rig.context.options.inbound_max);
     CHECK(rig.busy() != nullptr);
 }
+
+TEST_CASE("nodes that wait take turns, however many requests each one has") {
+    // In order of arrival, the last of 16 nodes got no byte for seconds, and dropped the link to its only source.
+    UploaderRig rig;
+    for (unsigned n = 11; n <= 18; ++n) rig.ask(n, 1, false, true);  // all slots
+    for (unsigned n = 1; n <= 3; ++n) {
+        for (RequestId r = 1; r <= 3; ++r) rig.ask(n, r, false, true);
+    }
+    REQUIRE(rig.served() == 8);
+    ServeChunk last = std::get<ServeChunk>(rig.out.back());
+    for (unsigned turn = 0; turn < 9; ++turn) {
+        rig.out.clear();
+        rig.uploader.on_served(rig.now, last.to, last.request, true, rig.out);
+        REQUIRE(rig.served() == 1);
+        last = std::get<ServeChunk>(rig.out.back());
+        CHECK(last.to == UploaderRig::node(1 + turn % 3));
+        CHECK(last.request == 1 + turn / 3);
+    }
+}
