@@ -137,6 +137,10 @@ class Download {
 
     // download_sources.cc
     void dial(Instant now, Outbox& out);
+    /// Without a source for some time, a whole copy is dialled though all places are taken.
+    [[nodiscard]] bool wants_whole_copy(Instant now) const;
+    /// It has no place for this node, but is alive: its neighbours get the chunks first, and pass them on.
+    void on_full_whole_copy(Instant now);
     void greet(const NodeId& node, Outbox& out);
     void assume_whole(const NodeId& node, Neighbour& neighbour);
     void remove_neighbour(Instant now, const NodeId& node, Duration back_off, Outbox& out);
@@ -160,8 +164,8 @@ class Download {
     // download_pick.cc
     void measure_round_trip();
     [[nodiscard]] std::vector<Choice> choices(Instant now, std::size_t source_count);
-    /// It offers each chunk once, and has offered nothing to this node for a while.
-    [[nodiscard]] static bool quiet(Instant now, const Neighbour& source);
+    /// It offers each chunk once, and has offered and refused nothing to this node for a while.
+    [[nodiscard]] bool quiet(Instant now, const NodeId& node, const Neighbour& source) const;
     /// No downloader among the neighbours has one of the chunks right before it, so that it is not offered soon.
     [[nodiscard]] bool out_of_turn(ChunkIndex chunk) const;
     /// Whom to ask for the chunk that a reader waits for and none of choices() has: a whole copy that offers others.
@@ -320,6 +324,7 @@ class Download {
     Instant alive_checked_;
     bool source_in_sight_ = false;  // at that check
     Instant tried_again_{};  // for a client that came while there was no source
+    Instant not_given_up_before_{};
     Instant wake_ = Instant::never();
     Instant next_lookup_ = Instant::never();
     Duration lookup_wait_;

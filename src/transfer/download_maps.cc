@@ -128,6 +128,7 @@ void Download::on_offer(Instant now, const NodeId& from, const wire::Offer& mess
         context_.send(out, from, wire::Have{digest_, {message.chunk}});
         return;
     }
+    context_.peer(from).on_offer();
     if (neighbour->has.set(message.chunk)) picker_.on_copy(message.chunk);
     neighbour->chain_retry = now;
     neighbour->chain_backoff = {};

@@ -44,7 +44,7 @@ std::vector<Download::Choice> Download::choices(Instant now, std::size_t source_
     std::vector<Choice> peers;
     for (auto& [node, neighbour] : swarm_.all()) {
         if (!neighbour.answered || neighbour.has.set_count() == 0) continue;
-        if (window_ == 0 && neighbour.offering && !(starving && quiet(now, neighbour))) continue;
+        if (window_ == 0 && neighbour.offering && !(starving && quiet(now, node, neighbour))) continue;
         if (window_ == 0 && neighbour.far && !room_abroad()) continue;
         const Peer& peer = context_.peer(node);
         if (!peer.usable(now) || peer.outstanding() >= limit) continue;
@@ -61,7 +61,9 @@ std::vector<Download::Choice> Download::choices(Instant now, std::size_t source_
     return peers;
 }
 
-bool Download::quiet(Instant now, const Neighbour& source) { return now >= source.quiet_since + kOffersQuiet; }
+bool Download::quiet(Instant now, const NodeId& node, const Neighbour& source) const {
+    return now >= std::max(source.quiet_since, context_.peer(node).out_of_turn_at()) + kOffersQuiet;
+}
 
 bool Download::out_of_turn(ChunkIndex chunk) const {
     while (chunk > 0 && have_.has(chunk - 1)) --chunk;  // neighbours have what was passed on from here
@@ -81,7 +83,7 @@ std::optional<NodeId> Download::source_for_reader(Instant now, ChunkIndex head) 
         if (!neighbour.offering || !neighbour.has.has(head) || requests_.asked(node, head)) continue;
         const Peer& peer = context_.peer(node);
         if (!peer.usable(now) || peer.outstanding() >= context_.options.per_peer) continue;
-        if (alone || (overdue && quiet(now, neighbour))) return node;
+        if (alone || (overdue && quiet(now, node, neighbour))) return node;
     }
     return alone ? swarm_.distant_seed(now, context_) : std::nullopt;
 }

@@ -55,6 +55,7 @@ void Download::on_busy(Instant now, const NodeId& from, const wire::Busy& messag
     if (message.request == 0) {
         const Neighbour* neighbour = swarm_.find(from);
         if (neighbour != nullptr && neighbour->dialled) {
+            if (message.whole) on_full_whole_copy(now);
             swarm_.note(from, Said::busy);
             remove_neighbour(now, from, kRedial, out);
         }
@@ -65,11 +66,11 @@ void Download::on_busy(Instant now, const NodeId& from, const wire::Busy& messag
     swarm_.note(from, Said::busy);
     Peer& peer = context_.peer(from);
     peer.on_round_trip(now - request->sent);
+    // A source that offers is alive: asked again at once by all who wait, it would send refusals and nothing else.
+    if (const Neighbour* source = swarm_.find(from); source != nullptr && source->offering) peer.on_out_of_turn(now);
     pacing_.on_busy();
     const Duration pause = pacing_.tau().count() > 0 ? pacing_.tau() / 2 : Duration(10ms);
     peer.avoid(now + std::clamp<Duration>(pause, 200us, 500ms));
-    // A source that offers is alive: asked again at once by all who wait, it would send refusals and nothing else.
-    if (Neighbour* source = swarm_.find(from); source != nullptr && source->offering) source->quiet_since = now;
     end_request(message.request);
 }
 

@@ -8,6 +8,8 @@ namespace fastreg::transfer {
 namespace {
 
 constexpr Duration kInVain = 2s;  // without a source; it leaves time to try others before the download is given up
+/// Without a source, as all neighbours may be while a busy whole copy sends other blobs.
+constexpr Duration kAllWait = 4s;
 
 /// A whole copy that has lost its links hashes its file for them, maybe behind other files and on a slow disk.
 Duration time_to_hash(std::uint64_t size) {
@@ -61,12 +63,24 @@ void Download::try_again(Instant now, Outbox& out) {
 }
 
 void Download::dial(Instant now, Outbox& out) {
-    for (const NodeId& node : swarm_.dial(now, context_)) {
+    std::vector<NodeId> nodes = swarm_.dial(now, context_);
+    if (wants_whole_copy(now)) {
+        if (const auto node = swarm_.dial_whole_copy(now, context_)) nodes.push_back(*node);
+    }
+    for (const NodeId& node : nodes) {
         Neighbour& neighbour = *swarm_.find(node);
         if (size_) neighbour.has = ChunkMap(grid_.count());
         greet(node, out);
         if (size_ && grid_.count() == 1) assume_whole(node, neighbour);
     }
+}
+
+bool Download::wants_whole_copy(Instant now) const { return !source_in_sight_ && now >= alive_at_ + kAllWait; }
+
+void Download::on_full_whole_copy(Instant now) {
+    alive_at_ = now;
+    // Its uplink is full, too: TCP may have to send its next word several times.
+    not_given_up_before_ = now + 2 * context_.options.no_source_timeout;
 }
 
 void Download::assume_whole(const NodeId& node, Neighbour& neighbour) {

@@ -50,7 +50,7 @@ void Download::tick(Instant now, Outbox& out) {
         const bool in_sight = has_source(now);
         const bool was_in_sight = std::exchange(source_in_sight_, in_sight);
         if ((in_sight && was_in_sight) || mutant(Mutant::download_never_given_up)) alive_at_ = now;
-        if (in_sight) return;
+        if (in_sight || now < not_given_up_before_) return;
         // The try for a new client has its time; but clients may come without end.
         const Duration patience = context_.options.no_source_timeout;
         if (now >= std::clamp(tried_again_ + kAnswerWithin, alive_at_ + patience, alive_at_ + 2 * patience)) {

@@ -60,6 +60,12 @@ void Peer::put_on_probation(Instant now, Duration until_next_trial) {
     avoid(now + until_next_trial);
 }
 
+void Peer::on_out_of_turn(Instant now) {
+    out_of_turn_at_ = now;
+    if (probation_) avoid_until_ = {};
+    probation_ = false;
+}
+
 void Peer::quarantine(Instant now, const Options& options) {
     if (quarantined(now)) return;  // what was on its way is of the same offence
     quarantine_span_ = quarantine_span_.count() == 0

@@ -50,9 +50,18 @@ class Peer {
     /// What was outstanding when the silence began was moved elsewhere already.
     [[nodiscard]] bool moved() const { return moved_; }
     [[nodiscard]] bool on_probation() const { return probation_; }
+    /// It turns away a request for a chunk that it has not offered. That ends a probation, too: the next byte comes
+    /// with this node's next turn, after all other nodes have had theirs.
+    void on_out_of_turn(Instant now);
+    /// The last time, with whichever blob.
+    [[nodiscard]] Instant out_of_turn_at() const { return out_of_turn_at_; }
 
     /// BUSY, a damaged chunk, a refused request: soft, and it expires.
     void avoid(Instant until) { avoid_until_ = std::max(avoid_until_, until); }
+    /// It offers a chunk: it is busy no more.
+    void on_offer() {
+        if (!probation_) avoid_until_ = {};
+    }
     /// Lied: 30 s, doubling to 10 min with every lie.
     void quarantine(Instant now, const Options& options);
     /// The lie was another's.
@@ -88,6 +97,7 @@ class Peer {
     Instant quiet_since_{};
     bool probation_ = false;
     bool moved_ = false;
+    Instant out_of_turn_at_{};
     Instant avoid_until_{};
     Instant quarantine_until_{};
     Duration quarantine_span_{};

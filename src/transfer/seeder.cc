@@ -33,6 +33,7 @@ Seeder::Seed& Seeder::seed_for(Instant now, const Digest& digest, std::uint64_t 
 
 void Seeder::erase(std::map<Digest, Seed>::iterator it) {
     context_.offering.erase(it->first);
+    std::erase(line_, it->first);
     seeds_.erase(it);
 }
 
@@ -105,8 +106,8 @@ void Seeder::on_interest(Instant now, const NodeId& from, const wire::Interest& 
             });
         }
         if (seed.leeches.size() >= context_.options.seed_neighbours_max) {
-            context_.send(out, from,
-                          wire::Busy{0, message.digest, others_with(message.digest, seed.grid.count(), from)});
+            const std::vector<NodeId> others = others_with(message.digest, seed.grid.count(), from);
+            context_.send(out, from, wire::Busy{0, message.digest, others, message.size == 0 || message.size == size});
             return;
         }
         seed.leeches[from].has = ChunkMap(seed.grid.count());

@@ -1,7 +1,7 @@
 // The blobs that are whole here, or come from a registry to here first, and the nodes that download them from us.
 // While at least two do, each chunk is offered once, in index order, round robin, so that the first copies go to
-// different nodes; several whole copies share the chunks out. Afterwards this node is a source like any other. Inside
-// the core only.
+// different nodes; several whole copies share the chunks out. Afterwards this node is a source like any other. Blobs
+// take turns at the few offers that the uplink has room for. Inside the core only.
 #pragma once
 
 #include <cstdint>
@@ -96,13 +96,17 @@ class Seeder {
         std::vector<std::uint16_t> copies;
         std::deque<Given> watched;  // served, and maybe never passed on
         std::vector<OpenOffer> open;
-        NodeId last_offered;
-        Instant arrived;        // a chunk that was offered, the last time
-        Duration chunk_time{};  // from one such chunk to the next
-        Duration answer = Duration::max();  // the least from an offer to the request for its chunk
+        bool in_line = false;  // it may have something to offer, and there is no room
         Instant came{};        // a chunk from the registry, the last time
         Instant look_again = Instant::never();  // when nobody can be offered anything now
         Instant used;
+    };
+    /// Of the offers of all blobs together.
+    struct Pace {
+        Digest first;           // that was offered; with another one after a pause all is measured anew
+        Instant arrived{};      // a chunk that was offered, the last time
+        Duration chunk_time{};  // from one such chunk to the next
+        Duration answer = Duration::max();  // the least from an offer to the request for its chunk
     };
 
     Seed& seed_for(Instant now, const Digest& digest, std::uint64_t size);
@@ -118,16 +122,24 @@ class Seeder {
     void consider_offering(const Digest& digest, Seed& seed, Outbox& out);
     /// Not `for_good`: it begins again with the next crowd.
     void end_pass(const Digest& digest, Seed& seed, bool for_good, Outbox& out);
-    [[nodiscard]] static Duration slow_after(const Seed& seed);
-    [[nodiscard]] static Instant lapses(const Seed& seed, const OpenOffer& offer);
+    [[nodiscard]] Duration slow_after() const;
+    [[nodiscard]] Instant lapses(const OpenOffer& offer) const;
     [[nodiscard]] std::size_t offers_that_wait(const Seed& seed) const;
     [[nodiscard]] bool may_offer(Instant now, const Seed& seed) const;
-    [[nodiscard]] std::map<NodeId, Leech>::iterator next_leech(Instant now, Seed& seed);
+    [[nodiscard]] std::map<NodeId, Leech>::iterator next_leech(Instant now, Seed& seed) const;
     [[nodiscard]] std::optional<ChunkIndex> next_chunk(Instant now, Seed& seed, const Leech& leech) const;
     static void note_spread(Seed& seed, const NodeId& node, bool spread);
     static void open_offer(Instant now, Seed& seed, const NodeId& to, Leech& leech, ChunkIndex chunk, bool asked);
+    /// False when no neighbour can be offered anything now.
+    bool offer_one(Instant now, const Digest& digest, Seed& seed, Outbox& out);
+    /// While other blobs wait for the uplink, the pass lasts until its last chunk had time to be passed on. Else all
+    /// would ask for that one here.
+    [[nodiscard]] Instant spreads_until(const Seed& seed) const;
+    void on_nothing_to_offer(Instant now, const Digest& digest, Seed& seed, Outbox& out);
+    /// After every event of a blob: it gets in line, and the blobs in line make offers while there is room.
     void pump(Instant now, const Digest& digest, Seed& seed, Outbox& out);
-    static void on_arrived(Instant now, Seed& seed, const NodeId& at, ChunkIndex chunk);
+    void on_lapsed(Instant now, Seed& seed, const OpenOffer& offer);
+    void on_arrived(Instant now, Seed& seed, const NodeId& at, ChunkIndex chunk);
     static void close_offers(Seed& seed, const NodeId& to, std::optional<ChunkIndex> chunk, bool given);
 
     static constexpr std::size_t kSeedsMax = 1024;
@@ -135,6 +147,9 @@ class Seeder {
 
     Context& context_;
     std::map<Digest, Seed> seeds_;
+    std::deque<Digest> line_;  // of the seeds that are in_line
+    NodeId last_offered_;
+    Pace pace_;
 };
 
 }  // namespace fastreg::transfer

@@ -1,6 +1,7 @@
 // What the first holders of a blob do while a crowd wants it: each chunk goes out once, to different nodes.
 #include <algorithm>
 #include <cmath>
+#include <utility>
 
 #include "transfer/seeder.h"
 
@@ -23,6 +24,8 @@ constexpr Duration kSlowMin = 500ms;
 constexpr Duration kSlowFirst = 5s;
 /// Offers whose chunk the kernel has, for each one that waits for it: they fill the way to the node and back.
 constexpr std::size_t kOnTheWay = 2;
+/// More offers that wait. With the usual 4 they leave 2 of the 8 upload slots to readers of other, small blobs.
+constexpr std::size_t kForSeveralBlobs = 2;
 constexpr std::size_t kOpenEach = 4;
 constexpr std::size_t kOffersMax = 32;
 constexpr Duration kNothingNew = 500ms;  // from the registry: until more comes this node is a source like any other
@@ -39,10 +42,13 @@ void Seeder::consider_offering(const Digest& digest, Seed& seed, Outbox& out) {
     if (seed.offering || seed.pass_over) return;
     if (seed.grid.count() < kWorthOffering || !crowd(seed)) return;
     seed.offering = true;
+    if (context_.offering.empty()) {
+        if (pace_.first != digest) pace_ = {digest};
+        pace_.arrived = {};
+    }
     context_.offering.insert(digest);
     seed.given = ChunkMap(seed.grid.count());
     seed.copies.assign(seed.grid.count(), 0);
-    seed.arrived = {};
     for (auto& [node, leech] : seed.leeches) {
         for (ChunkIndex i = leech.has.first_set(); i < leech.has.count(); i = leech.has.first_set(i + 1)) {
             // What one has that came long before the others is new to them.
@@ -55,6 +61,7 @@ void Seeder::consider_offering(const Digest& digest, Seed& seed, Outbox& out) {
 void Seeder::end_pass(const Digest& digest, Seed& seed, bool for_good, Outbox& out) {
     seed.offering = false;
     context_.offering.erase(digest);
+    if (std::exchange(seed.in_line, false)) std::erase(line_, digest);
     seed.pass_over = for_good;
     seed.open.clear();
     seed.watched.clear();
@@ -65,38 +72,47 @@ void Seeder::end_pass(const Digest& digest, Seed& seed, bool for_good, Outbox& o
     }
 }
 
-Duration Seeder::slow_after(const Seed& seed) {
-    if (seed.chunk_time.count() == 0) return kSlowFirst;
-    return std::max<Duration>(kSlowMin, seed.chunk_time * kLapseAfter);
+Duration Seeder::slow_after() const {
+    if (pace_.chunk_time.count() == 0) return kSlowFirst;
+    return std::max<Duration>(kSlowMin, pace_.chunk_time * kLapseAfter);
 }
 
-Instant Seeder::lapses(const Seed& seed, const OpenOffer& offer) {
-    if (!offer.asked) return offer.since + std::max<Duration>(kLapseMin, seed.chunk_time * kLapseAfter);
-    if (seed.chunk_time.count() == 0) return offer.since + kArriveFirst;
-    return offer.since + std::max<Duration>(kArriveMin, seed.chunk_time * kArriveWithin);
+Instant Seeder::lapses(const OpenOffer& offer) const {
+    if (!offer.asked) return offer.since + std::max<Duration>(kLapseMin, pace_.chunk_time * kLapseAfter);
+    if (pace_.chunk_time.count() == 0) return offer.since + kArriveFirst;
+    return offer.since + std::max<Duration>(kArriveMin, pace_.chunk_time * kArriveWithin);
 }
 
 std::size_t Seeder::offers_that_wait(const Seed& seed) const {
     // What still comes from a registry takes a second round trip, for its link, and both queue behind those bytes.
-    const std::size_t least = context_.options.offers_open * (seed.here.full() ? 1 : 2);
-    if (seed.chunk_time.count() == 0 || seed.answer == Duration::max()) return least;
+    const std::size_t least = context_.options.offers_open * (seed.here.full() ? 1 : 2) +
+                              (context_.offering.size() > 1 ? kForSeveralBlobs : 0);
+    if (pace_.chunk_time.count() == 0 || pace_.answer == Duration::max()) return least;
     // On a long way more of them are needed for the next one to be asked for in time. Elsewhere they do harm: the more
     // chunks leave at a time, the later is each one's first copy somewhere.
-    const auto extra = static_cast<std::size_t>(std::round(2 * seconds_of(seed.answer) / seconds_of(seed.chunk_time)));
+    const double chunk_times = seconds_of(pace_.answer) / seconds_of(pace_.chunk_time);
+    const auto extra = static_cast<std::size_t>(std::round(2 * chunk_times));
     return std::min(least + extra, std::max(least, kOffersMax));
 }
 
 bool Seeder::may_offer(Instant now, const Seed& seed) const {
     const std::size_t most = offers_that_wait(seed);
-    const Duration slow = slow_after(seed);
-    const auto waiting = std::ranges::count_if(
-        seed.open, [&](const OpenOffer& offer) { return !offer.served && now < offer.since + slow; });
-    return static_cast<std::size_t>(waiting) < most && seed.open.size() < most * (1 + kOnTheWay);
+    const Duration slow = slow_after();
+    // Of all blobs. With so many for each, requests would queue here until their nodes took this one for dead.
+    std::size_t open = 0;
+    std::size_t waiting = 0;
+    for (const Digest& digest : context_.offering) {
+        for (const OpenOffer& offer : seeds_.at(digest).open) {
+            ++open;
+            if (!offer.served && now < offer.since + slow) ++waiting;
+        }
+    }
+    return waiting < most && open < most * (1 + kOnTheWay);
 }
 
-std::map<NodeId, Seeder::Leech>::iterator Seeder::next_leech(Instant now, Seed& seed) {
+std::map<NodeId, Seeder::Leech>::iterator Seeder::next_leech(Instant now, Seed& seed) const {
     const std::size_t each = std::max<std::size_t>(1, offers_that_wait(seed) / seed.leeches.size());
-    auto it = seed.leeches.upper_bound(seed.last_offered);
+    auto it = seed.leeches.upper_bound(last_offered_);
     auto slow = seed.leeches.end();  // better than nobody
     // Each offer to one that has stopped holds a place until it lapses. A dozen such would hold all places, and the
     // longer, the more slowly chunks leave.
@@ -119,9 +135,10 @@ void Seeder::note_spread(Seed& seed, const NodeId& node, bool spread) {
 }
 
 std::optional<ChunkIndex> Seeder::next_chunk(Instant now, Seed& seed, const Leech& leech) const {
-    while (!seed.watched.empty() && seed.chunk_time.count() > 0) {
+    const Duration turn = pace_.chunk_time * static_cast<int>(context_.offering.size());
+    while (!seed.watched.empty() && turn.count() > 0) {
         const Given first = seed.watched.front();
-        if (now < first.at + seed.chunk_time * kReofferAfter) break;
+        if (now < first.at + turn * kReofferAfter) break;
         if (seed.copies[first.chunk] <= 1 && !leech.has.has(first.chunk)) {
             seed.watched.pop_front();
             note_spread(seed, first.to, false);
@@ -151,24 +168,27 @@ void Seeder::open_offer(Instant now, Seed& seed, const NodeId& to, Leech& leech,
     ++leech.open;
 }
 
-void Seeder::pump(Instant now, const Digest& digest, Seed& seed, Outbox& out) {
-    if (!seed.offering) return;
-    if (!crowd(seed)) return end_pass(digest, seed, false, out);  // the last one asks for itself
-    for (std::size_t need_nothing = 0; need_nothing < seed.leeches.size() && may_offer(now, seed);) {
+bool Seeder::offer_one(Instant now, const Digest& digest, Seed& seed, Outbox& out) {
+    for (std::size_t need_nothing = 0; need_nothing < seed.leeches.size(); ++need_nothing) {
         const auto to = next_leech(now, seed);
         if (to == seed.leeches.end()) break;
-        seed.last_offered = to->first;
+        last_offered_ = to->first;
         const auto chunk = next_chunk(now, seed, to->second);
-        if (!chunk) {
-            ++need_nothing;
-            continue;
-        }
-        need_nothing = 0;
+        if (!chunk) continue;
         open_offer(now, seed, to->first, to->second, *chunk, false);
         context_.send(out, to->first, wire::Offer{digest, seed.grid.blob_size(), *chunk});
+        return true;
     }
+    return false;
+}
+
+Instant Seeder::spreads_until(const Seed& seed) const {
+    return line_.empty() || seed.watched.empty() ? Instant{} : seed.watched.back().at + slow_after();
+}
+
+void Seeder::on_nothing_to_offer(Instant now, const Digest& digest, Seed& seed, Outbox& out) {
     if (!seed.open.empty()) return;
-    // Nobody can be offered anything now; wait for the registry, and for those that let an offer lapse.
+    // Wait for the registry, and for those that let an offer lapse.
     seed.look_again = Instant::never();
     const auto wait_until = [&](Instant when) {
         if (now < when) seed.look_again = std::min(seed.look_again, when);
@@ -177,7 +197,28 @@ void Seeder::pump(Instant now, const Digest& digest, Seed& seed, Outbox& out) {
     for (const auto& [node, leech] : seed.leeches) wait_until(leech.offer_from);
     const bool full = seed.given.full();
     if (!full && seed.look_again != Instant::never()) return;
+    if (now < spreads_until(seed)) {
+        seed.look_again = spreads_until(seed);
+        return;
+    }
     end_pass(digest, seed, full, out);
+}
+
+void Seeder::pump(Instant now, const Digest& digest, Seed& seed, Outbox& out) {
+    if (!seed.offering) return;
+    if (crowd(seed)) {
+        if (!std::exchange(seed.in_line, true)) line_.push_back(digest);
+        seed.look_again = now + kSlowMin;  // the blobs in front of it may be deleted
+    } else {
+        end_pass(digest, seed, false, out);  // the last one asks for itself
+    }
+    while (!line_.empty() && may_offer(now, seeds_.at(line_.front()))) {
+        const Digest next = line_.front();
+        Seed& in_turn = seeds_.at(next);
+        line_.pop_front();
+        in_turn.in_line = offer_one(now, next, in_turn, out);
+        in_turn.in_line ? line_.push_back(next) : on_nothing_to_offer(now, next, in_turn, out);
+    }
 }
 
 Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const Digest& digest, ChunkIndex chunk, bool urgent) {
@@ -186,18 +227,17 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const Digest& di
     Seed& seed = it->second;
     const auto leech = seed.leeches.find(from);
     if (leech != seed.leeches.end()) leech->second.hear(now);
-    // Without an open offer it waits for the registry, and what it was told of copies may be a lie.
-    if (!seed.offering || seed.open.empty() || leech == seed.leeches.end() || leech->second.declined) {
-        return Asked::freely;
-    }
-    const Instant fresh = now - slow_after(seed);
+    if (!seed.offering || leech == seed.leeches.end() || leech->second.declined) return Asked::freely;
+    // Without an open offer it waits for its turn; or for the registry, and what it was told of copies may be a lie.
+    if (seed.open.empty()) return seed.in_line || now < spreads_until(seed) ? Asked::elsewhere : Asked::freely;
+    const Instant fresh = now - slow_after();
     bool under_way = false;
     bool stuck = false;  // at a slow node
     for (OpenOffer& offer : seed.open) {
         if (offer.chunk != chunk) continue;
         if (offer.to == from && offer.served) return Asked::freely;  // what it got did not hold
         if (offer.to == from) {
-            if (!offer.asked) seed.answer = std::min(seed.answer, now - offer.since);
+            if (!offer.asked) pace_.answer = std::min(pace_.answer, now - offer.since);
             offer.asked = true;
             return Asked::offered;
         }
@@ -243,12 +283,12 @@ void Seeder::on_arrived(Instant now, Seed& seed, const NodeId& at, ChunkIndex ch
     if (offer->asked) {  // else it had the chunk already
         seed.watched.push_back({chunk, at, now});
         // Offers are always open, so the time between two that end is what a chunk takes this node's uplink.
-        if (seed.arrived != Instant{}) {
-            const Duration took = now - seed.arrived;
-            Duration& usual = seed.chunk_time;
+        if (pace_.arrived != Instant{}) {
+            const Duration took = now - pace_.arrived;
+            Duration& usual = pace_.chunk_time;
             usual = usual.count() == 0 ? took : usual + (took - usual) / 8;
         }
-        seed.arrived = now;
+        pace_.arrived = now;
     }
     close_offers(seed, at, chunk, true);
 }
@@ -263,22 +303,27 @@ void Seeder::close_offers(Seed& seed, const NodeId& to, std::optional<ChunkIndex
     });
 }
 
+void Seeder::on_lapsed(Instant now, Seed& seed, const OpenOffer& offer) {
+    close_offers(seed, offer.to, offer.chunk, offer.asked);
+    if (offer.asked) seed.watched.push_back({offer.chunk, offer.to, now});
+    const auto lapsed = seed.leeches.find(offer.to);
+    if (lapsed != seed.leeches.end()) lapsed->second.offer_from = now + 1s;
+    for (const Digest& digest : context_.offering) {  // or each blob would lose a place to it in turn
+        auto& leeches = seeds_.at(digest).leeches;
+        const auto leech = leeches.find(offer.to);
+        if (leech != leeches.end()) leech->second.mute = leech->second.seen <= offer.since;
+    }
+}
+
 void Seeder::on_deadline(Instant now, Outbox& out) {
     const std::set<Digest> offering = context_.offering;  // pump() may end one
     for (const Digest& digest : offering) {
         Seed& seed = seeds_.at(digest);
         std::vector<OpenOffer> lapsed;
         for (const OpenOffer& offer : seed.open) {
-            if (now >= lapses(seed, offer)) lapsed.push_back(offer);
+            if (now >= lapses(offer)) lapsed.push_back(offer);
         }
-        for (const OpenOffer& offer : lapsed) {
-            close_offers(seed, offer.to, offer.chunk, offer.asked);
-            if (offer.asked) seed.watched.push_back({offer.chunk, offer.to, now});
-            const auto leech = seed.leeches.find(offer.to);
-            if (leech == seed.leeches.end()) continue;
-            leech->second.offer_from = now + 1s;
-            leech->second.mute = leech->second.seen <= offer.since;
-        }
+        for (const OpenOffer& offer : lapsed) on_lapsed(now, seed, offer);
         pump(now, digest, seed, out);
     }
 }
@@ -288,7 +333,7 @@ Instant Seeder::next_deadline() const {
     Instant next = Instant::never();
     for (const Digest& digest : context_.offering) {
         const Seed& seed = seeds_.at(digest);
-        for (const OpenOffer& offer : seed.open) next = std::min(next, lapses(seed, offer));
+        for (const OpenOffer& offer : seed.open) next = std::min(next, lapses(offer));
         if (seed.open.empty()) next = std::min(next, seed.look_again);
     }
     return next;

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <tuple>
 
+#include "transfer/download_times.h"
+
 namespace fastreg::transfer {
 namespace {
 /// Neighbours in other zones, of which this node fetches its share (zone_share.h). With two, ten zones took 7 % longer.
@@ -71,14 +73,33 @@ std::vector<NodeId> Swarm::dial(Instant now, Context& context) {
     std::rotate(from_rank(Rank::near), far, far + std::min(lacking, choices.end() - far));
     for (const Choice& choice : choices) {
         if (open >= context.options.dial || neighbours_.size() >= context.options.neighbours_max) break;
-        Neighbour& neighbour = neighbours_[choice.node];
-        neighbour.since = now;
-        neighbour.dialled = true;
-        neighbour.far = !context.near(choice.node);
+        add_dialled(now, choice.node, context);
         chosen.push_back(choice.node);
         ++open;
     }
     return chosen;
+}
+
+std::optional<NodeId> Swarm::dial_whole_copy(Instant now, Context& context) {
+    if (now < next_whole_copy_ || dialled() >= context.options.dial + kSeedsDialled) return {};
+    next_whole_copy_ = now + kRedial;
+    std::vector<NodeId> seeds;
+    for (const auto& [node, candidate] : candidates_) {
+        if (!candidate.complete || candidate.banned || neighbours_.contains(node)) continue;
+        if (candidate.said == Said::not_here || context.peer(node).quarantined(now)) continue;
+        seeds.push_back(node);
+    }
+    if (seeds.empty()) return {};
+    const NodeId node = seeds[context.rng.below(seeds.size())];
+    add_dialled(now, node, context);
+    return node;
+}
+
+void Swarm::add_dialled(Instant now, const NodeId& node, const Context& context) {
+    Neighbour& neighbour = neighbours_[node];
+    neighbour.since = now;
+    neighbour.dialled = true;
+    neighbour.far = !context.near(node);
 }
 
 std::optional<NodeId> Swarm::distant_seed(Instant now, Context& context) const {

@@ -26,7 +26,7 @@ struct Neighbour {
     bool offering = false;  // pull only what it offers
     bool first_hand = false;
     std::vector<ChunkIndex> offered;
-    Instant quiet_since;    // its last offer, map or refusal
+    Instant quiet_since;    // its last offer or map
     // The chain.
     Instant chain_asked = Instant::never();  // never(): no question under way
     Instant links_owed_since = Instant::never();  // the first question since it last gave a new link
@@ -47,6 +47,8 @@ class Swarm {
     [[nodiscard]] bool guessed(const NodeId& node) const;
     /// Whom to dial now; each becomes a neighbour that has not answered.
     [[nodiscard]] std::vector<NodeId> dial(Instant now, Context& context);
+    /// One more, whatever its back-off: up to two beyond the limits, and one a second at most.
+    [[nodiscard]] std::optional<NodeId> dial_whole_copy(Instant now, Context& context);
     /// A whole copy that had no place for a neighbour, and may be asked for a chunk all the same.
     [[nodiscard]] std::optional<NodeId> distant_seed(Instant now, Context& context) const;
     /// A node that asked to be a neighbour; false when there is no room.
@@ -96,11 +98,13 @@ class Swarm {
         Said said = Said::not_asked;
         bool named = true;  // by somebody, or by its own map
     };
+    void add_dialled(Instant now, const NodeId& node, const Context& context);
     [[nodiscard]] std::size_t dialled() const;
     [[nodiscard]] bool is_seed(const NodeId& node, const Candidate& candidate) const;
 
     std::map<NodeId, Candidate> candidates_;
     std::map<NodeId, Neighbour> neighbours_;
+    Instant next_whole_copy_{};  // of dial_whole_copy()
 };
 
 }  // namespace fastreg::transfer

@@ -74,6 +74,7 @@ struct TransferEncoder {
         MapWriter w;
         w.put(kDigest, m.digest);
         put_nodes(w, m.try_instead);
+        if (m.whole) w.put_bool(kWhole, true);
         return frame(TransferType::busy, m.request, w);
     }
     Frame operator()(const NotHere& m) const {
@@ -212,6 +213,7 @@ Busy read_busy(MapReader& r, RequestId request) {
     m.request = request;
     m.digest = digest_in(r);
     m.try_instead = nodes_in(r);
+    m.whole = r.boolean(kWhole);
     return m;
 }
 

@@ -77,6 +77,7 @@ struct Busy {
     RequestId request = 0;
     Digest digest;
     std::vector<NodeId> try_instead;  // at most kTryMax
+    bool whole = false;               // with request 0: the sender has the whole blob
     bool operator==(const Busy&) const = default;
 };
 

@@ -5,6 +5,7 @@ test('transfer', executable(
   'collusion_test.cc',
   'dissent_test.cc',
   'download_test.cc',
+  'many_blobs_test.cc',
   'pacing_test.cc',
   'pass_test.cc',
   'patience_test.cc',

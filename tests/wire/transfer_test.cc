@@ -56,6 +56,7 @@ TEST_CASE("every transfer message comes back as it was sent") {
     comes_back(Cancel{9});
     comes_back(Busy{7, some_digest(), {seed_node(1), seed_node(2), seed_node(3)}});
     comes_back(Busy{0, some_digest(), {}});
+    comes_back(Busy{0, some_digest(), {}, true});
     comes_back(NotHere{0, some_digest(), true});
     comes_back(NotHere{4, some_digest(), false});
     comes_back(Interest{some_digest(), 0, 1});

@@ -1,0 +1,157 @@
+// An image of many blobs behind one slow uplink: the source shares it out, and who has to wait does not give up.
+#include <map>
+
+#include "core_rig.h"
+
+using namespace fastreg;
+using namespace fastreg::transfer;
+
+namespace {
+
+/// Has the only copies of blobs of 8 chunks, all of which the nodes 1 to 8 want.
+struct SourceOfMany : CoreRig {
+    SourceOfMany() : CoreRig(8) { store.size = grid.blob_size(); }
+    Digest blob(unsigned n) const {
+        Digest other = digest;
+        other.value[1] = static_cast<std::byte>(n);
+        return other;
+    }
+    void is_wanted(unsigned which) {
+        for (unsigned n = 1; n <= 8; ++n) {
+            core.on_message(now, node(n), wire::Interest{blob(which), grid.blob_size(), 1}, out);
+        }
+    }
+    /// The oldest offer is taken and served.
+    wire::Offer next() {
+        const auto [to, offer] = sent<wire::Offer>().at(taken++);
+        now = now + 1ms;
+        core.on_message(now, to, wire::GetChunk{taken, offer.digest, offer.size, offer.chunk, false}, out);
+        core.on_served(now, to, taken, true, out);
+        core.on_message(now, to, wire::Have{offer.digest, {offer.chunk}}, out);
+        return offer;
+    }
+    std::size_t open() const { return sent<wire::Offer>().size() - taken; }
+    bool says_offering(unsigned which) const {
+        bool offering = false;
+        for (const auto& [to, map] : sent<wire::Map>()) offering = map.digest == blob(which) ? map.offering : offering;
+        return offering;
+    }
+    RequestId taken = 0;
+};
+
+/// Its ten places are taken by nodes that wait for the same blob; node 1 has it, and has not been a neighbour yet.
+struct AmongThoseWhoWait : CoreRig {
+    AmongThoseWhoWait() {
+        start();
+        for (unsigned n = 11; n <= 20; ++n) source(n, ChunkMap(grid.count()));
+        core.on_holders(now, digest, {}, {{node(1), true}}, out);
+    }
+    std::size_t dials() const {
+        return static_cast<std::size_t>(
+            std::ranges::count_if(sent<wire::Interest>(), [](const auto& sent) { return sent.first == node(1); }));
+    }
+    void is_turned_away_for(Duration span, bool whole) {
+        for (const Instant end = now + span; now < end;) {
+            const std::size_t before = dials();
+            wait(100ms);
+            if (dials() > before) core.on_message(now, node(1), wire::Busy{0, digest, {}, whole}, out);
+        }
+    }
+};
+
+}  // namespace
+
+TEST_CASE("the blobs of an image take turns at a few offers") {
+    // With four for each of 40 blobs, requests queued at the source until their nodes took it for dead.
+    SourceOfMany rig;
+    for (unsigned blob = 0; blob < 40; ++blob) rig.is_wanted(blob);
+    CHECK(rig.open() == 6);
+    std::map<Digest, int> chunks;
+    for (int turn = 0; turn < 46; ++turn) ++chunks[rig.next().digest];
+    CHECK(chunks.size() == 40);
+    for (int turn = 46; turn < 40 * 8; ++turn) {
+        CHECK(rig.open() <= 32);
+        ++chunks[rig.next().digest];
+    }
+    CHECK(rig.open() == 0);
+    for (const auto& [digest, count] : chunks) CHECK(count == 8);
+}
+
+TEST_CASE("a blob that waits for its turn gives no chunk out of turn") {
+    SourceOfMany rig;
+    for (unsigned blob = 0; blob < 40; ++blob) rig.is_wanted(blob);
+    rig.core.on_message(rig.now, node(1), wire::GetChunk{1, rig.blob(39), rig.grid.blob_size(), 0, true}, rig.out);
+    CHECK(rig.all<ServeChunk>().empty());
+    CHECK(rig.sent<wire::Busy>().size() == 1);
+}
+
+TEST_CASE("while other blobs wait, the last chunk of one has time to be passed on before all may ask for it") {
+    SourceOfMany rig;
+    for (unsigned blob = 0; blob < 40; ++blob) rig.is_wanted(blob);
+    for (int given = 0; given < 8;) given += rig.next().digest == rig.blob(0) ? 1 : 0;
+    for (int turn = 0; turn < 45; ++turn) rig.next();  // it has had another turn, with nothing to offer
+    CHECK(rig.says_offering(0));
+    while (rig.open() > 0) rig.next();
+    rig.wait(1s);
+    CHECK_FALSE(rig.says_offering(0));
+}
+
+TEST_CASE("a whole copy without a place says that it is one") {
+    CoreRig rig;
+    rig.store.size = rig.grid.blob_size();
+    for (unsigned n = 1; n <= 51; ++n) {
+        rig.core.on_message(rig.now, node(n), wire::Interest{rig.digest, rig.grid.blob_size(), 1}, rig.out);
+    }
+    REQUIRE(rig.sent<wire::Busy>().size() == 1);
+    CHECK(rig.sent<wire::Busy>()[0].second.whole);
+}
+
+TEST_CASE("when no neighbour has anything, a whole copy is dialled though all places are taken") {
+    // A node that had lost the link to the source once never dialled it again, and failed after 10 s.
+    AmongThoseWhoWait rig;
+    rig.wait(3s);
+    CHECK(rig.dials() == 0);
+    rig.wait(2s);
+    REQUIRE(rig.dials() == 1);
+    rig.map(1, rig.grid.blob_size());
+    rig.finish();
+    CHECK(rig.all<Completed>().size() == 1);
+}
+
+TEST_CASE("a download waits while a whole copy says that it has no place, and no longer") {
+    // Of 60 nodes, the ten that were no neighbours of the source failed while it sent other blobs.
+    AmongThoseWhoWait rig;
+    SUBCASE("it goes on saying so") {
+        rig.is_turned_away_for(60s, true);
+        CHECK(rig.dials() <= 15);
+        rig.wait(15s);
+        CHECK(rig.all<Failed>().empty());
+        rig.wait(6s);
+    }
+    SUBCASE("who turns it away does not say that it has the blob") { rig.is_turned_away_for(11s, false); }
+    CHECK(rig.all<Failed>().size() == 1);
+}
+
+TEST_CASE("a source that was silent once, and says Busy while others have their turns, is a source") {
+    // Only a byte ended its probation, and with 32 nodes at 5 Mbit/s the next one came after more than 10 s.
+    CoreRig rig;
+    rig.start();
+    rig.core.on_holders(rig.now, rig.digest, {}, {{node(1), true}}, rig.out);
+    wire::Map map;
+    map.digest = rig.digest;
+    map.size = rig.grid.blob_size();
+    map.complete = map.offering = true;
+    map.chunks = ChunkMap(rig.grid.count(), true);
+    rig.core.on_message(rig.now, node(1), map, rig.out);
+    rig.core.on_message(rig.now, node(1), wire::Offer{rig.digest, map.size, 0}, rig.out);
+    rig.wait(1s);
+    std::size_t refused = 0;
+    for (int step = 0; step < 300; ++step) {
+        for (const auto asked = rig.all<FetchChunk>(); refused < asked.size(); ++refused) {
+            rig.core.on_message(rig.now, node(1), wire::Busy{asked[refused].request, rig.digest, {}}, rig.out);
+        }
+        rig.wait(100ms);
+    }
+    CHECK(refused > 10);
+    CHECK(rig.all<Failed>().empty());
+}
