@@ -33,7 +33,7 @@ class Fault:
         """Before the clients begin, who will ask for that."""
 
     def retries(self):
-        """How often a client may have to ask again for a blob."""
+        """How often a client may have to ask again."""
         return 0
 
     def strike(self):
@@ -277,9 +277,8 @@ class Liar(Fault):
                 rig.run("curl", "-sSf", "-o", "/dev/null", work[number - 1][0].url, ns=node.ns)
 
     def retries(self):
-        """A node that finds that it was deceived cuts the bodies that it has begun with forged chunks, and may be
-        deceived anew. Docker tries a layer five times."""
-        return 4 if "forge" in self.kinds().values() else 0
+        """A node that finds that it was deceived cuts the bodies that it has begun with forged chunks."""
+        return 1 if "forge" in self.kinds().values() else 0
 
     def said(self, number, word):
         return word in self.proxies[number][1].read_text().split()

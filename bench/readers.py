@@ -16,9 +16,8 @@ import rig
 class Get:
     """One blob on one connection."""
 
-    def __init__(self, ns, blob, cut=0):
+    def __init__(self, ns, blob):
         self.blob, self.url, self.data = blob, urllib.parse.urlsplit(blob.url), blob.data
-        self.cut = cut  # how often its body was, before
         self.wrong = None  # behind which byte
         self.head, self.got = b"", None  # bytes of the body, once the head is over
         with rig.inside(ns):
@@ -50,7 +49,7 @@ class Get:
 
 class Reader:
     """The client of one host, which asks for all its blobs `after` seconds from the start, and `retries` times
-    anew for each one whose body was cut."""
+    anew for one whose body was cut."""
 
     def __init__(self, ns, blobs, after, retries=0):
         self.gets = {Get(ns, blob) for blob in blobs}
@@ -85,9 +84,9 @@ def read_all(readers, patience=900):
                     if not get.read(room):
                         continue
                 except OSError as error:
-                    if isinstance(error, ConnectionError) and get.cut < reader.retries:
+                    if isinstance(error, ConnectionError) and reader.retried < reader.retries:
                         reader.retried += 1
-                        ask(reader, Get(reader.ns, get.blob, get.cut + 1))
+                        ask(reader, Get(reader.ns, get.blob))
                     else:
                         reader.error = str(error)
                 selector.unregister(get.socket)
