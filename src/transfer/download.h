@@ -137,10 +137,8 @@ class Download {
 
     // download_sources.cc
     void dial(Instant now, Outbox& out);
-    /// Without a source for some time, a whole copy is dialled though all places are taken.
-    [[nodiscard]] bool wants_whole_copy(Instant now) const;
-    /// It has no place for this node, but is alive: its neighbours get the chunks first, and pass them on.
-    void on_full_whole_copy(Instant now);
+    /// It is alive: its neighbours get the chunks first, and pass them on.
+    void on_no_place_at_whole_copy(Instant now);
     void greet(const NodeId& node, Outbox& out);
     void assume_whole(const NodeId& node, Neighbour& neighbour);
     void remove_neighbour(Instant now, const NodeId& node, Duration back_off, Outbox& out);
@@ -324,7 +322,7 @@ class Download {
     Instant alive_checked_;
     bool source_in_sight_ = false;  // at that check
     Instant tried_again_{};  // for a client that came while there was no source
-    Instant not_given_up_before_{};
+    Instant not_given_up_before_{};  // while a whole copy without a place is waited for
     Instant wake_ = Instant::never();
     Instant next_lookup_ = Instant::never();
     Duration lookup_wait_;

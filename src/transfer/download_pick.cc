@@ -62,7 +62,7 @@ std::vector<Download::Choice> Download::choices(Instant now, std::size_t source_
 }
 
 bool Download::quiet(Instant now, const NodeId& node, const Neighbour& source) const {
-    return now >= std::max(source.quiet_since, context_.peer(node).out_of_turn_at()) + kOffersQuiet;
+    return now >= std::max(source.quiet_since, context_.peer(node).refused_at()) + kOffersQuiet;
 }
 
 bool Download::out_of_turn(ChunkIndex chunk) const {

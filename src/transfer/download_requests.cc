@@ -55,7 +55,7 @@ void Download::on_busy(Instant now, const NodeId& from, const wire::Busy& messag
     if (message.request == 0) {
         const Neighbour* neighbour = swarm_.find(from);
         if (neighbour != nullptr && neighbour->dialled) {
-            if (message.whole) on_full_whole_copy(now);
+            if (message.whole) on_no_place_at_whole_copy(now);
             swarm_.note(from, Said::busy);
             remove_neighbour(now, from, kRedial, out);
         }
@@ -67,7 +67,7 @@ void Download::on_busy(Instant now, const NodeId& from, const wire::Busy& messag
     Peer& peer = context_.peer(from);
     peer.on_round_trip(now - request->sent);
     // A source that offers is alive: asked again at once by all who wait, it would send refusals and nothing else.
-    if (const Neighbour* source = swarm_.find(from); source != nullptr && source->offering) peer.on_out_of_turn(now);
+    if (const Neighbour* source = swarm_.find(from); source != nullptr && source->offering) peer.on_refusal(now);
     pacing_.on_busy();
     const Duration pause = pacing_.tau().count() > 0 ? pacing_.tau() / 2 : Duration(10ms);
     peer.avoid(now + std::clamp<Duration>(pause, 200us, 500ms));

@@ -9,7 +9,7 @@ namespace {
 
 constexpr Duration kInVain = 2s;  // without a source; it leaves time to try others before the download is given up
 /// Without a source, as all neighbours may be while a busy whole copy sends other blobs.
-constexpr Duration kAllWait = 4s;
+constexpr Duration kDialWholeCopyAfter = 4s;
 
 /// A whole copy that has lost its links hashes its file for them, maybe behind other files and on a slow disk.
 Duration time_to_hash(std::uint64_t size) {
@@ -64,7 +64,7 @@ void Download::try_again(Instant now, Outbox& out) {
 
 void Download::dial(Instant now, Outbox& out) {
     std::vector<NodeId> nodes = swarm_.dial(now, context_);
-    if (wants_whole_copy(now)) {
+    if (!source_in_sight_ && now >= alive_at_ + kDialWholeCopyAfter) {
         if (const auto node = swarm_.dial_whole_copy(now, context_)) nodes.push_back(*node);
     }
     for (const NodeId& node : nodes) {
@@ -75,9 +75,7 @@ void Download::dial(Instant now, Outbox& out) {
     }
 }
 
-bool Download::wants_whole_copy(Instant now) const { return !source_in_sight_ && now >= alive_at_ + kAllWait; }
-
-void Download::on_full_whole_copy(Instant now) {
+void Download::on_no_place_at_whole_copy(Instant now) {
     alive_at_ = now;
     // Its uplink is full, too: TCP may have to send its next word several times.
     not_given_up_before_ = now + 2 * context_.options.no_source_timeout;

@@ -60,8 +60,8 @@ void Peer::put_on_probation(Instant now, Duration until_next_trial) {
     avoid(now + until_next_trial);
 }
 
-void Peer::on_out_of_turn(Instant now) {
-    out_of_turn_at_ = now;
+void Peer::on_refusal(Instant now) {
+    refused_at_ = now;
     if (probation_) avoid_until_ = {};
     probation_ = false;
 }

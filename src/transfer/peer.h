@@ -52,9 +52,9 @@ class Peer {
     [[nodiscard]] bool on_probation() const { return probation_; }
     /// It turns away a request for a chunk that it has not offered. That ends a probation, too: the next byte comes
     /// with this node's next turn, after all other nodes have had theirs.
-    void on_out_of_turn(Instant now);
+    void on_refusal(Instant now);
     /// The last time, with whichever blob.
-    [[nodiscard]] Instant out_of_turn_at() const { return out_of_turn_at_; }
+    [[nodiscard]] Instant refused_at() const { return refused_at_; }
 
     /// BUSY, a damaged chunk, a refused request: soft, and it expires.
     void avoid(Instant until) { avoid_until_ = std::max(avoid_until_, until); }
@@ -97,7 +97,7 @@ class Peer {
     Instant quiet_since_{};
     bool probation_ = false;
     bool moved_ = false;
-    Instant out_of_turn_at_{};
+    Instant refused_at_{};
     Instant avoid_until_{};
     Instant quarantine_until_{};
     Duration quarantine_span_{};

@@ -217,7 +217,11 @@ void Seeder::pump(Instant now, const Digest& digest, Seed& seed, Outbox& out) {
         Seed& in_turn = seeds_.at(next);
         line_.pop_front();
         in_turn.in_line = offer_one(now, next, in_turn, out);
-        in_turn.in_line ? line_.push_back(next) : on_nothing_to_offer(now, next, in_turn, out);
+        if (in_turn.in_line) {
+            line_.push_back(next);
+        } else {
+            on_nothing_to_offer(now, next, in_turn, out);
+        }
     }
 }
 
