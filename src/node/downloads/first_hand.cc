@@ -17,6 +17,7 @@ constexpr Duration kLeaseFreed = 750ms;  // the link to the one that fetches bro
 constexpr Duration kTrustOther = 15s;         // the lease of one that died is free after 10
 constexpr std::uint64_t kSlowLine = 100'000;  // bytes a second
 constexpr Duration kTrustLimited = 60s;       // where the registry has a limit: its blobs wait for each other
+constexpr Duration kTrustOverGrant = 4s;      // since the last chunk: a lease that seems needless is given back
 constexpr std::size_t kFetchesMax = 24;       // at once; the next ones wait for their turn
 constexpr std::size_t kPassagesMax = 16;      // each keeps a connection for as long as its client takes
 /// Links to a node keep failing for so long, with no longer pause: had it died, its lease would be free by then.
@@ -261,6 +262,12 @@ void FirstHand::on_lease(const directory::LeaseSaid& said) {
         return hear_word(digest, pull, said.word);
     }
     if (!said.granted) return follow(digest, pull, said);
+    // A deputy has not heard of the holder; and the lease of one that has it all runs out while it shares it out.
+    if (still_follows(pull) && (said.by_deputy || whole_at_neighbour(digest))) {
+        pull.give_back_lease();
+        pull.wake = parts_.now() + kWaitForOther;
+        return;
+    }
     // What a deputy grants anew succeeds nobody: the owner itself may know of a holder.
     if (!said.by_deputy) {
         pull.terms.fence = said.fence;
@@ -269,6 +276,17 @@ void FirstHand::on_lease(const directory::LeaseSaid& said) {
     }
     pull.terms.holds = true;
     lead(digest, pull);
+}
+
+bool FirstHand::still_follows(const Pull& pull) {
+    return !pull.terms.holds && pull.fetcher.known() && outage_of(pull.fetcher) == nullptr &&
+           parts_.now() < pull.moved + kTrustOverGrant;
+}
+
+bool FirstHand::whole_at_neighbour(const Digest& digest) const {
+    const auto view = parts_.transfer.status(digest);
+    return view && view->size &&
+           std::ranges::any_of(view->neighbours, [&](const auto& one) { return one.second == view->chunks.count(); });
 }
 
 /// What its registry said to another node.

@@ -81,6 +81,9 @@ class FirstHand {
     using Turn = std::pair<Digest, ReaderId>;  // 0: of the download that keeps it
     void ask_lease(const Digest& digest, Pull& pull);
     // What the answer to that leads to.
+    /// Another node had the lease by the last word, its link holds, and a chunk came not long ago.
+    [[nodiscard]] bool still_follows(const Pull& pull);
+    [[nodiscard]] bool whole_at_neighbour(const Digest& digest) const;
     void hear_word(const Digest& digest, Pull& pull, directory::Word word);
     void lead(const Digest& digest, Pull& pull);
     void follow(const Digest& digest, Pull& pull, const directory::LeaseSaid& said);

@@ -100,6 +100,54 @@ TEST_CASE_FIXTURE(LeaseStory, "those whom the holder of a lease gives nothing ch
     CHECK(origin.offsets.size() == 1);
 }
 
+TEST_CASE_FIXTURE(LeaseStory, "who follows a fetcher does not take its place at once because an owner is late") {
+    // With 20 blobs on full links the registry was asked 30 times.
+    for (unsigned n = 1; n <= 8; ++n) meet(core, n);
+    const Digest cold = in_shard_of_others(core, digest);
+    want(cold, blob.size());
+    const auto owner_answers = [&] {
+        for (const auto& [to, frame] : std::exchange(net.sent, {})) {
+            const auto message = wire::decode_directory(frame);
+            const auto* ask = message ? std::get_if<wire::LeaseAsk>(&*message) : nullptr;
+            if (ask == nullptr) continue;
+            core.on_frame(to, wire::Purpose::directory, wire::encode(wire::LeaseReply{ask->request, cold, peer(8)}));
+            return true;
+        }
+        return false;
+    };
+    for (int step = 0; !owner_answers(); ++step) {
+        REQUIRE(step < 100);
+        pass(50ms);
+    }
+    pass(3s);
+    CHECK(origin.offsets.empty());
+    pass(4s);
+    CHECK(origin.offsets.size() == 1);
+}
+
+TEST_CASE_FIXTURE(LeaseStory, "a lease that runs out is not taken at once while its holder shares the blob out") {
+    meet(core, 9);
+    Digest own = digest;  // of which this node is the first owner: no deputy answers
+    while (core.directory().owners(own).front() == peer(9)) own = digest_of(HashAlg::sha256, as_bytes(own.str()));
+    other_asks(own);
+    want(own, blob.size());
+    pass(500ms);
+    wire::Map map;
+    map.digest = own;
+    map.size = blob.size();
+    map.chunks = ChunkMap(ChunkGrid(map.size).count());
+    SUBCASE("it has all") { map.complete = true; }
+    SUBCASE("it has nothing") {}
+    core.on_transfer(peer(9), wire::Interest{own, map.size, 1});
+    core.on_transfer(peer(9), map);
+    const wire::LeaseAsk over{.subject = own, .done = true};  // as after 10 s
+    core.on_frame(peer(9), wire::Purpose::directory, wire::encode(over));
+    pass(2s);
+    CHECK(origin.offsets.size() == (map.complete ? 0 : 1));
+    pass(4s);
+    CHECK(origin.offsets.size() == 1);
+}
+
 TEST_CASE_FIXTURE(LeaseStory, "a blob that its registry does not have is not asked for there again for some seconds") {
     // Each node that waited for the lease asked in its turn.
     want(digest, blob.size());
