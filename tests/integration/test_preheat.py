@@ -210,5 +210,34 @@ def test_ctrl_c_ends_it_everywhere_and_it_goes_on_from_there():
         check(max(came()) < len(layer) + 3_000_000, f"what had come did not come again: {came()}")
 
 
+def test_a_fan_out_is_watched_from_before_it_begins():
+    """`blob --watch` and `peers --watch` on a node that has nothing yet."""
+    with Mesh(3, "--replicas", "1", "--download-limit", "3MiB") as mesh:
+        layer = os.urandom(12_000_000)
+        watchers = [subprocess.Popen([FASTREG, *words, "--watch", "--json", "--data-dir", mesh[3].data_dir],
+                                     stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+                    for words in (("blob", digest_of(layer)), ("peers",))]
+        blob, peers = watchers
+        try:
+            check("waiting for it" in blob.stderr.readline(), "nobody has it yet")
+            mesh[1].push_manifest("team/app", "v1", [layer])
+            mesh[1].json("pull", "team/app:v1", "--nodes", "all")
+            shares = []
+            while 1 not in shares:
+                check(len(shares) < 60, f"it is shown whole in the end: {shares}")
+                shown = json.loads(blob.stdout.readline())
+                shares.append(shown["have"] / shown["chunks"])
+            came = []
+            while not came or came[-1] < len(layer):
+                check(len(came) < 60, f"all of it is shown to have come: {came}")
+                came.append(sum(peer["bytes_in"] for peer in json.loads(peers.stdout.readline())))
+        finally:
+            for watcher in watchers:
+                watcher.terminate()
+                watcher.communicate()
+        for seen in (shares, came):
+            check(seen == sorted(seen) and len(set(seen)) >= 3, f"it grows before one's eyes: {seen}")
+
+
 if __name__ == "__main__":
     run_cases(sys.modules[__name__])
