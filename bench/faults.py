@@ -60,6 +60,16 @@ class Fault:
         return any(node.metric("fastreg_peer_quarantined_id") == int(liar[:8], 16) and
                    any(peer["node_id"] == liar and peer["quarantined"] for peer in node.peers()) for node in others)
 
+    def told_silent(self, number):
+        """Another node says so in `fastreg peers`, and its metrics agree."""
+        liar = self.nodes[number].status()["node_id"]
+
+        def tells(node):
+            silent = [int(peer["node_id"][:8], 16) for peer in node.peers() if peer["silent"]]
+            return (int(liar[:8], 16) in silent and node.metric("fastreg_peer_silent") == len(silent) and
+                    node.metric("fastreg_peer_silent_id") in silent)
+        return any(map(tells, self.living()))
+
     def mend(self):
         """For a next round, which begins when every node knows of all others again, and nothing moves any more: what a
         node was fetching it goes on to fetch without its client."""
@@ -280,6 +290,14 @@ class Liar(Fault):
         """A node that finds that it was deceived cuts the bodies that it has begun with forged chunks."""
         return 1 if "forge" in self.kinds().values() else 0
 
+    def found_out(self):
+        """The kinds of those that the others name."""
+        return [kind for number, kind in self.kinds().items()
+                if (self.named if kind == "forge" else self.told_silent)(number)]
+
+    def words(self):
+        return f"{super().words().rstrip()}; named: {', '.join(self.found_out()) or 'nobody'}  "
+
     def said(self, number, word):
         return word in self.proxies[number][1].read_text().split()
 
@@ -287,7 +305,7 @@ class Liar(Fault):
         """It lies whenever it is asked."""
 
     def happened(self):
-        # The last chunk may not have been asked of it. Who sends nothing, or little, proves no lie and is not named.
+        # The last chunk may not have been asked of it.
         for number, kind in self.kinds().items():
             if kind != "withhold" and not self.said(number, "lied"):
                 raise RuntimeError(f"nobody asked the liar that was to {kind}")

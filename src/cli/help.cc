@@ -113,7 +113,9 @@ constexpr std::string_view kPeers =
     R"(Show the members of the mesh as this node sees them, one a row: name (* is this
 node), id, state, zone, gossip address, round trip, transport in use, bytes from
 it and to it, and for how long it has been in that state. Columns that do not
-fit the terminal are left out; --json has all.
+fit the terminal are left out; --json has all. Beside the state, "quarantined"
+is one that sent what did not hold, "silent" one that takes requests for chunks
+and sends none.
 
 Usage:
   fastreg peers [--watch [--times N]] [FLAGS]

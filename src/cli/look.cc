@@ -141,13 +141,14 @@ void print_peers(const Json& peers, const Console& console) {
         const std::string state = text_at(peer, {"state"});
         const bool self = flag_at(peer, {"self"});
         const bool quarantined = flag_at(peer, {"quarantined"});  // it sent what does not hold: asked for nothing
+        const bool silent = flag_at(peer, {"silent"});            // it takes requests for chunks, and sends none
         const Json& rtt = at(peer, {"rtt_ms"});
         const bool since = at(peer, {"state_since_s"}).is_number();
         table.add({{or_dash(text_at(peer, {"name"})) + (self ? " *" : ""),
                     self ? Style::bold : Style::plain},
                    {text_at(peer, {"node_id"}).substr(0, 8), Style::dim},
-                   {or_dash(state) + (quarantined ? ", quarantined" : ""),
-                    quarantined ? Style::bad : style_of_state(state)},
+                   {or_dash(state) + (quarantined ? ", quarantined" : "") + (silent ? ", silent" : ""),
+                    quarantined || silent ? Style::bad : style_of_state(state)},
                    {or_dash(text_at(peer, {"zone"}))},
                    {or_dash(text_at(peer, {"gossip_addr"}))},
                    {rtt.is_number() ? human_millis(rtt.get<double>()) : "-"},

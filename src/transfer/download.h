@@ -139,6 +139,8 @@ class Download {
     void dial(Instant now, Outbox& out);
     /// It is alive: its neighbours get the chunks first, and pass them on.
     void on_no_place_at_whole_copy(Instant now);
+    /// With many blobs that may be a full uplink, on which TCP waits longer and longer.
+    void on_no_answer_of_whole_copy();
     void greet(const NodeId& node, Outbox& out);
     void assume_whole(const NodeId& node, Neighbour& neighbour);
     void remove_neighbour(Instant now, const NodeId& node, Duration back_off, Outbox& out);
@@ -220,6 +222,7 @@ class Download {
     void remember_links();
     void chain_dropped(Outbox& out);
     void absolve_suspects();
+    [[nodiscard]] bool waits_for_its_turn(Instant now) const;
     [[nodiscard]] bool chain_in_doubt(Instant now) const;
     void reconsider_chain(Instant now, Outbox& out);
     void set_chain_aside(Instant now, Outbox& out);
@@ -322,7 +325,7 @@ class Download {
     Instant alive_checked_;
     bool source_in_sight_ = false;  // at that check
     Instant tried_again_{};  // for a client that came while there was no source
-    Instant not_given_up_before_{};  // while a whole copy without a place is waited for
+    Instant not_given_up_before_{};  // while a whole copy that is in demand is waited for
     Instant wake_ = Instant::never();
     Instant next_lookup_ = Instant::never();
     Duration lookup_wait_;

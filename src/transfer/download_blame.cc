@@ -46,14 +46,14 @@ void Download::warn_suspects(ChunkIndex chunk, Outbox& out) {
 
 /// Who is named is told: it may not know that its disk has failed it.
 void Download::name(const NodeId& node, std::string why, Outbox& out) {
-    ++context_.peer(node).named;
+    context_.peer(node).convict();
     out.push_back(Blame{node, digest_, std::move(why)});
     context_.send(out, node, wire::Doubt{digest_});
 }
 
 void Download::blame(Instant now, const NodeId& node, std::string why, Outbox& out) {
-    name(node, why, out);
-    shun(now, node, std::move(why), out);
+    shun(now, node, why, out);
+    name(node, std::move(why), out);
 }
 
 void Download::shun(Instant now, const NodeId& node, std::string why, Outbox& out) {

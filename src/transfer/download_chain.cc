@@ -101,12 +101,17 @@ void Download::ask_chain_of(Instant now, const NodeId& node, Neighbour& neighbou
     context_.send(out, node, wire::ChainRequest{digest_, *size_, offset});
 }
 
+/// Other blobs come meanwhile, so that a pause of this one says nothing against its links.
+bool Download::waits_for_its_turn(Instant now) const {
+    return source_in_sight_ && now < context_.stored_at + kChainStall && now < stored_at_ + kChunkWithin;
+}
+
 /// A chunk did not fit these links, and since then none came at all: who gave them may be the liar, and silent.
 bool Download::chain_in_doubt(Instant now) const {
-    if (trust_.givers().empty() || now < stored_at_ + kChainStall) return false;
-    if (suspects_.empty() && std::ranges::none_of(dissent_, [](const auto& one) { return one.second.apart; })) {
-        return false;
-    }
+    if (trust_.givers().empty() || now < stored_at_ + kChainStall || waits_for_its_turn(now)) return false;
+    const auto credible = [&](const auto& one) { return !context_.peer(one.first).convicted(now); };
+    const auto apart = [&](const auto& one) { return one.second.apart && credible(one); };
+    if (std::ranges::none_of(suspects_, credible) && std::ranges::none_of(dissent_, apart)) return false;
     return std::ranges::none_of(requests_.all(), [&](const Request& request) {
         return request.got > 0 && now < request.sent + kChunkWithin;
     });

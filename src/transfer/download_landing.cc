@@ -9,8 +9,6 @@ namespace fastreg::transfer {
 namespace {
 
 constexpr unsigned kDamagedMax = 3;
-/// Bytes that end a silence: less than any link's full packet. Who sends one now and then is as good as mute.
-constexpr std::uint64_t kSignOfLife = 1024;
 
 }  // namespace
 
@@ -141,7 +139,7 @@ void Download::on_first_hand(Instant now, ChunkIndex chunk, Bytes end_link, Outb
 }
 
 void Download::on_stored(Instant now, const NodeId& from, ChunkIndex chunk, Outbox& out) {
-    stored_at_ = now;
+    stored_at_ = context_.stored_at = now;
     if (!passed_.has(chunk)) alive_at_ = now;  // else it takes no reader further than one has been
     if (!have_.set(chunk)) return;
     picker_.close(chunk);

@@ -20,9 +20,10 @@ void Download::mark_stale(Instant now) {
     }
 }
 
-void Download::on_node_silent(Instant, const NodeId& node, Outbox&) {
+void Download::on_node_silent(Instant now, const NodeId& node, Outbox&) {
     for (Request& request : requests_.all()) {
         if (request.from != node || !request.at_peer || request.abandoned) continue;
+        if (request.got > 0 && request.got < kSignOfLife) context_.peer(node).name_as_silent(now);
         request.abandoned = true;
         Requests::uncount(context_, request);
         if (requests_.live_copies(request.chunk) == 0) picker_.reopen(request.chunk);

@@ -10,6 +10,7 @@ namespace {
 constexpr Duration kInVain = 2s;  // without a source; it leaves time to try others before the download is given up
 /// Without a source, as all neighbours may be while a busy whole copy sends other blobs.
 constexpr Duration kDialWholeCopyAfter = 4s;
+constexpr Duration kForEachOtherBlob = 1s;  // that a whole copy which does not answer is waited for longer
 
 /// A whole copy that has lost its links hashes its file for them, maybe behind other files and on a slow disk.
 Duration time_to_hash(std::uint64_t size) {
@@ -79,6 +80,12 @@ void Download::on_no_place_at_whole_copy(Instant now) {
     alive_at_ = now;
     // Its uplink is full, too: TCP may have to send its next word several times.
     not_given_up_before_ = now + 2 * context_.options.no_source_timeout;
+}
+
+void Download::on_no_answer_of_whole_copy() {
+    const Duration usual = context_.options.no_source_timeout;
+    const Duration for_others = std::min<Duration>(kForEachOtherBlob * (context_.downloads - 1), 2 * usual);
+    not_given_up_before_ = std::max(not_given_up_before_, alive_at_ + usual + for_others);
 }
 
 void Download::assume_whole(const NodeId& node, Neighbour& neighbour) {

@@ -55,6 +55,8 @@ Instant Peer::silent_since() const {
 }
 
 void Peer::put_on_probation(Instant now, Duration until_next_trial) {
+    silent_until_ = {};
+    if (probation_) name_as_silent(now);
     probation_ = true;
     moved_ = true;
     avoid(now + until_next_trial);
@@ -74,7 +76,13 @@ void Peer::quarantine(Instant now, const Options& options) {
     quarantine_until_ = now + quarantine_span_;
 }
 
+void Peer::convict() {
+    ++named;
+    convicted_until_ = quarantine_until_;
+}
+
 void Peer::absolve() {
+    if (quarantine_until_ != Instant{} && quarantine_until_ == convicted_until_) return;
     quarantine_until_ = {};
     quarantine_span_ /= 2;
     if (quarantine_span_ < 1s) quarantine_span_ = {};

@@ -15,6 +15,9 @@
 
 namespace fastreg::transfer {
 
+/// Bytes that end a silence: less than any link's full packet. Who sends one now and then is as good as mute.
+inline constexpr std::uint64_t kSignOfLife = 1024;
+
 class Peer {
   public:
     explicit Peer(NodeId id) : id_(id) {}
@@ -50,6 +53,11 @@ class Peer {
     /// What was outstanding when the silence began was moved elsewhere already.
     [[nodiscard]] bool moved() const { return moved_; }
     [[nodiscard]] bool on_probation() const { return probation_; }
+    /// On probation, and no full queue explains it: this is the second time running, or it lasts until the link is
+    /// given up, or a few bytes of the chunk came.
+    void name_as_silent(Instant now) { silent_until_ = now + kToldSilent; }
+    /// Until when operators are told so; or until its next byte.
+    [[nodiscard]] Instant silent_until() const { return probation_ ? silent_until_ : Instant{}; }
     /// It turns away a request for a chunk that it has not offered. That ends a probation, too: the next byte comes
     /// with this node's next turn, after all other nodes have had theirs.
     void on_refusal(Instant now);
@@ -64,6 +72,9 @@ class Peer {
     }
     /// Lied: 30 s, doubling to 10 min with every lie.
     void quarantine(Instant now, const Options& options);
+    /// The lie is proven: this quarantine stands, whatever becomes of other doubts.
+    void convict();
+    [[nodiscard]] bool convicted(Instant now) const { return now < convicted_until_; }
     /// The lie was another's.
     void absolve();
     [[nodiscard]] bool quarantined(Instant now) const { return now < quarantine_until_; }
@@ -87,6 +98,7 @@ class Peer {
     void add_to_service(Duration took);
 
     static constexpr std::size_t kSamples = 16;
+    static constexpr Duration kToldSilent = 60s;  // longer than from one scrape of the metrics to the next
 
     NodeId id_;
     Duration rtt_{};
@@ -97,9 +109,11 @@ class Peer {
     Instant quiet_since_{};
     bool probation_ = false;
     bool moved_ = false;
+    Instant silent_until_{};
     Instant refused_at_{};
     Instant avoid_until_{};
     Instant quarantine_until_{};
+    Instant convicted_until_{};
     Duration quarantine_span_{};
 };
 

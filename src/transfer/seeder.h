@@ -62,7 +62,6 @@ class Seeder {
         Instant offer_from{};      // it let an offer lapse
         Instant seen;
         bool declined = false;  // it keeps nothing, and takes no offers
-        int kept = 0;           // chunks that it had first and nobody got from it, less those that somebody did
         bool mute = false;      // it has said nothing since an offer that lapsed
 
         void hear(Instant now) {
@@ -127,8 +126,11 @@ class Seeder {
     [[nodiscard]] std::size_t offers_that_wait(const Seed& seed) const;
     [[nodiscard]] bool may_offer(Instant now, const Seed& seed) const;
     [[nodiscard]] std::map<NodeId, Leech>::iterator next_leech(Instant now, Seed& seed) const;
-    [[nodiscard]] std::optional<ChunkIndex> next_chunk(Instant now, Seed& seed, const Leech& leech) const;
-    static void note_spread(Seed& seed, const NodeId& node, bool spread);
+    [[nodiscard]] std::optional<ChunkIndex> next_chunk(Instant now, Seed& seed, const Leech& leech);
+    [[nodiscard]] bool is_keeper(const NodeId& node) const;
+    void note_spread(const NodeId& node, bool spread);
+    /// Its second copy goes out from here, and must not count as passed on by who had the first.
+    void note_kept(Seed& seed, ChunkIndex chunk);
     static void open_offer(Instant now, Seed& seed, const NodeId& to, Leech& leech, ChunkIndex chunk, bool asked);
     /// False when no neighbour can be offered anything now.
     bool offer_one(Instant now, const Digest& digest, Seed& seed, Outbox& out);
@@ -148,6 +150,9 @@ class Seeder {
     Context& context_;
     std::map<Digest, Seed> seeds_;
     std::deque<Digest> line_;  // of the seeds that are in_line
+    /// Chunks of any blob that a node had first and nobody got from it, less those that somebody did. Until no blob is
+    /// offered any more.
+    std::map<NodeId, int> kept_;
     NodeId last_offered_;
     Pace pace_;
 };

@@ -11,7 +11,7 @@ namespace {
 constexpr ChunkIndex kWorthOffering = 8;  // chunks
 /// The study's; anything from 12 on is as good (docs/decisions/0012-numbers-of-the-transfer.md).
 constexpr int kReofferAfter = 27;  // chunk times
-constexpr int kKeeper = 2;         // of Leech::kept: others are offered chunks first
+constexpr int kKeeper = 2;         // of Seeder::kept_: others are offered chunks first
 constexpr int kKeeperMost = 8;
 constexpr ChunkIndex kLate = 16;   // chunks of each holder: readers wait for the first one that is missing
 constexpr int kLapseAfter = 16;    // chunk times
@@ -45,6 +45,7 @@ void Seeder::consider_offering(const Digest& digest, Seed& seed, Outbox& out) {
     if (context_.offering.empty()) {
         if (pace_.first != digest) pace_ = {digest};
         pace_.arrived = {};
+        kept_.clear();
     }
     context_.offering.insert(digest);
     seed.given = ChunkMap(seed.grid.count());
@@ -122,30 +123,41 @@ std::map<NodeId, Seeder::Leech>::iterator Seeder::next_leech(Instant now, Seed& 
         if (it == seed.leeches.end()) it = seed.leeches.begin();
         if (it->second.declined || it->second.open >= each || now < it->second.offer_from) continue;
         if (it->second.mute && any_speaks) continue;
-        if (it->second.kept < kKeeper) return it;
+        if (!is_keeper(it->first)) return it;
         if (slow == seed.leeches.end()) slow = it;
     }
     return slow;
 }
 
-void Seeder::note_spread(Seed& seed, const NodeId& node, bool spread) {
-    const auto leech = seed.leeches.find(node);
-    if (leech == seed.leeches.end()) return;
-    leech->second.kept = std::clamp(leech->second.kept + (spread ? -1 : 1), 0, kKeeperMost);
+bool Seeder::is_keeper(const NodeId& node) const {
+    const auto kept = kept_.find(node);
+    return kept != kept_.end() && kept->second >= kKeeper;
 }
 
-std::optional<ChunkIndex> Seeder::next_chunk(Instant now, Seed& seed, const Leech& leech) const {
-    const Duration turn = pace_.chunk_time * static_cast<int>(context_.offering.size());
-    while (!seed.watched.empty() && turn.count() > 0) {
+void Seeder::note_spread(const NodeId& node, bool spread) {
+    int& kept = kept_[node];
+    kept = std::min(kept + (spread ? -1 : 1), kKeeperMost);
+    if (kept <= 0) kept_.erase(node);
+}
+
+void Seeder::note_kept(Seed& seed, ChunkIndex chunk) {
+    const auto given = std::ranges::find(seed.watched, chunk, &Given::chunk);
+    if (given == seed.watched.end()) return;
+    note_spread(given->to, false);
+    seed.watched.erase(given);
+}
+
+std::optional<ChunkIndex> Seeder::next_chunk(Instant now, Seed& seed, const Leech& leech) {
+    while (!seed.watched.empty() && pace_.chunk_time.count() > 0) {
         const Given first = seed.watched.front();
-        if (now < first.at + turn * kReofferAfter) break;
+        if (now < first.at + pace_.chunk_time * kReofferAfter) break;
         if (seed.copies[first.chunk] <= 1 && !leech.has.has(first.chunk)) {
             seed.watched.pop_front();
-            note_spread(seed, first.to, false);
+            note_spread(first.to, false);
             return first.chunk;
         }
         if (seed.copies[first.chunk] <= 1) break;  // this one has it; another shall get it
-        note_spread(seed, first.to, true);
+        note_spread(first.to, true);
         seed.watched.pop_front();
     }
     std::optional<ChunkIndex> late;   // the first one that another complete holder should have given by now
@@ -255,6 +267,7 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const Digest& di
     });
     if (copies > 0 && (!urgent || passed_on)) return Asked::elsewhere;
     if (!urgent && !stuck && !may_offer(now, seed)) return Asked::elsewhere;
+    if (copies == 1) note_kept(seed, chunk);
     open_offer(now, seed, from, leech->second, chunk, true);
     return Asked::offered;
 }

@@ -187,6 +187,11 @@ bool Swarm::banned(const NodeId& node) const {
     return it != candidates_.end() && it->second.banned;
 }
 
+bool Swarm::named_complete(const NodeId& node) const {
+    const auto it = candidates_.find(node);
+    return it != candidates_.end() && it->second.complete;
+}
+
 bool Swarm::likely_complete(const NodeId& node) const {
     const auto it = candidates_.find(node);
     if (it == candidates_.end()) return false;

@@ -71,7 +71,9 @@ class Swarm {
     [[nodiscard]] std::map<NodeId, Neighbour>& all() { return neighbours_; }
     [[nodiscard]] const std::map<NodeId, Neighbour>& all() const { return neighbours_; }
     [[nodiscard]] bool banned(const NodeId& node) const;
-    /// The directory said that it has the whole blob, and it was neither lost nor mute when it was last dialled.
+    /// The directory said that it has the whole blob.
+    [[nodiscard]] bool named_complete(const NodeId& node) const;
+    /// That, and it was neither lost nor mute when it was last dialled.
     [[nodiscard]] bool likely_complete(const NodeId& node) const;
     /// Complete holders known of.
     [[nodiscard]] std::uint32_t seeds() const;

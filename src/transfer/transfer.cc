@@ -246,6 +246,7 @@ void Transfer::on_deadline(Instant now, Outbox& out) {
         Peer& peer = impl_->context.peer(node);
         const Instant since = peer.silent_since();
         if (now >= since + impl_->context.drop_after()) {
+            peer.name_as_silent(now);
             gone.push_back(node);
         } else if (!peer.moved() && now >= since + impl_->context.silent_after()) {
             peer.put_on_probation(now, kNextTrial);
@@ -309,7 +310,8 @@ std::vector<BlobStatus> Transfer::downloads() const {
 std::vector<PeerTotals> Transfer::peers(Instant now) const {
     std::vector<PeerTotals> all;
     for (const auto& [node, peer] : impl_->context.peers) {
-        all.push_back({node, peer.bytes_in, peer.bytes_out, peer.rtt(), peer.quarantined(now), peer.named});
+        all.push_back({node, peer.bytes_in, peer.bytes_out, peer.rtt(), peer.quarantined(now), peer.named,
+                       peer.silent_until()});
     }
     return all;
 }

@@ -76,6 +76,7 @@ struct PeerTotals {
     Duration rtt{};  // 0: not measured
     bool quarantined = false;
     std::uint64_t named = 0;  // so often it was the one to blame
+    Instant silent_until{};   // in the future: it takes requests for chunks, and sends nothing or next to nothing
 };
 
 /// Chunks that other nodes asked for.

@@ -27,6 +27,7 @@ std::optional<std::uint64_t> Transfer::Impl::whole_size(const Digest& digest) co
 }
 
 void Transfer::Impl::settle(Instant now, Download& download, Outbox& out) {
+    context.downloads = downloads.size();
     download.idle = false;
     download.tick(now, out);
     fill(now, out);
@@ -35,6 +36,7 @@ void Transfer::Impl::settle(Instant now, Download& download, Outbox& out) {
 }
 
 void Transfer::Impl::settle_all(Instant now, Outbox& out) {
+    context.downloads = downloads.size();
     for (auto& [digest, download] : downloads) {
         download->idle = false;
         download->tick(now, out);

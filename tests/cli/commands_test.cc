@@ -85,6 +85,13 @@ TEST_CASE("peers has one row a member and fits the terminal") {
     CHECK(parsed(run_cli({"peers", "--json", "--data-dir", fake.data_dir()})) == json::parse(kPeers));
 }
 
+TEST_CASE("peers says who is asked in vain") {
+    json peers = json::parse(kPeers);
+    peers[1]["silent"] = true;
+    const FakeNode fake(Script{{"GET /v1/peers", {json_reply(200, peers.dump())}}});
+    CHECK(run_cli({"peers", "--data-dir", fake.data_dir()}, 120).says(", silent"));
+}
+
 TEST_CASE("what a narrow terminal shows is no wider than it is") {
     // Half a screen beside an editor; lines that wrap make a table unreadable.
     const std::string page = R"({"blobs":[{"digest":")" + kDigest +

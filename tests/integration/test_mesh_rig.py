@@ -78,6 +78,14 @@ def test_the_profile_accounts_for_the_time_of_each_node():
     check(p50 * 2 / 3 <= 1 + more + sum(idle) <= last + 0.01, f"the parts are the nodes' mean time: {said}")
 
 
+def test_liars_among_many_blobs_are_named_and_all_others_finish():
+    """The rig asks `fastreg peers` and the metrics, compares every byte, and fails if an honest node is blamed."""
+    rig = start("--nodes", "8", "--rate", "25", "--blobs", "12", "--size", "2", "--fault", "liars")
+    said = rig.communicate(timeout=180 * PATIENCE)[0]
+    equal(rig.returncode, 0, said)
+    check("named: forge, mute, trickle" in said, said)
+
+
 def test_an_interrupted_run_leaves_nothing():
     for number in (signal.SIGINT, signal.SIGTERM):
         rig = in_the_middle_of_a_fan_out()

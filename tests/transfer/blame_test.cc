@@ -165,6 +165,18 @@ struct TwoDownloads : CoreRig {
         if (sender == node(2)) answer_chain(2, chain.bytes());
         REQUIRE(avoided());
     }
+    /// Node 1 says Busy to everything. With `other_comes` a registry gives a chunk of the other blob each second.
+    void is_refused_for(Duration span, bool other_comes) {
+        for (ChunkIndex second = 0; second * 1s < span; ++second) {
+            if (other_comes) core.on_first_hand(now, other, second, Bytes(32), out);
+            for (int step = 0; step < 10; ++step) {
+                for (const FetchChunk& fetch : all<FetchChunk>()) {
+                    core.on_message(now, node(1), wire::Busy{fetch.request, digest, {}}, out);
+                }
+                wait(100ms);
+            }
+        }
+    }
     [[nodiscard]] bool avoided() const {
         return std::ranges::any_of(core.peers(now), [](const PeerTotals& peer) { return peer.quarantined; });
     }
@@ -200,6 +212,34 @@ TEST_CASE("a sender in doubt that goes free is asked for other blobs at once") {
     rig.core.cancel(rig.now, rig.digest, rig.out);
     rig.wait(200ms);
     CHECK(rig.sent_of_other<wire::Interest>() == 1);
+}
+
+TEST_CASE("a chain is not doubted for a pause while other blobs have their turns") {
+    // On the rig the forger's chain took its place; true chunks were thrown away, and bodies cut twice.
+    TwoDownloads rig;
+    rig.bad_chunk_from(node(2));
+    SUBCASE("nothing comes") {
+        rig.is_refused_for(3s, false);
+        CHECK(rig.core.links(rig.digest).empty());
+    }
+    SUBCASE("chunks of another blob come") {
+        rig.is_refused_for(10s, true);
+        CHECK_FALSE(rig.core.links(rig.digest).empty());
+        rig.is_refused_for(3s, false);
+        CHECK(rig.core.links(rig.digest).empty());
+    }
+}
+
+TEST_CASE("a liar that is named for one blob casts no doubt on the chain of another, and does not go free with it") {
+    TwoDownloads rig;
+    rig.core.on_message(rig.now, node(2), wire::Interest{rig.other, rig.grid.blob_size(), 1}, rig.out);
+    rig.bad_chunk_from(node(2));
+    rig.core.on_message(rig.now, node(2), wire::Have{rig.other, {99}}, rig.out);
+    REQUIRE(rig.all<Blame>().size() == 1);
+    rig.is_refused_for(3s, false);
+    CHECK_FALSE(rig.core.links(rig.digest).empty());
+    rig.core.cancel(rig.now, rig.digest, rig.out);
+    CHECK(rig.avoided());
 }
 
 TEST_CASE("who is named for one blob is not asked for the links of another") {

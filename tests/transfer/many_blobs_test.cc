@@ -10,7 +10,7 @@ namespace {
 
 /// Has the only copies of blobs of 8 chunks, all of which the nodes 1 to 8 want.
 struct SourceOfMany : CoreRig {
-    SourceOfMany() : CoreRig(8) { store.size = grid.blob_size(); }
+    explicit SourceOfMany(ChunkIndex chunks = 8) : CoreRig(chunks) { store.size = grid.blob_size(); }
     Digest blob(unsigned n) const {
         Digest other = digest;
         other.value[1] = static_cast<std::byte>(n);
@@ -22,13 +22,14 @@ struct SourceOfMany : CoreRig {
         }
     }
     /// The oldest offer is taken and served.
-    wire::Offer next() {
+    wire::Offer next() { return next_with_taker().second; }
+    std::pair<NodeId, wire::Offer> next_with_taker() {
         const auto [to, offer] = sent<wire::Offer>().at(taken++);
-        now = now + 1ms;
+        now = now + chunk_time;
         core.on_message(now, to, wire::GetChunk{taken, offer.digest, offer.size, offer.chunk, false}, out);
         core.on_served(now, to, taken, true, out);
         core.on_message(now, to, wire::Have{offer.digest, {offer.chunk}}, out);
-        return offer;
+        return {to, offer};
     }
     std::size_t open() const { return sent<wire::Offer>().size() - taken; }
     bool says_offering(unsigned which) const {
@@ -36,6 +37,10 @@ struct SourceOfMany : CoreRig {
         for (const auto& [to, map] : sent<wire::Map>()) offering = map.digest == blob(which) ? map.offering : offering;
         return offering;
     }
+    void pass_on(const NodeId& taker, const wire::Offer& offer) {
+        core.on_message(now, taker == node(2) ? node(3) : node(2), wire::Have{offer.digest, {offer.chunk}}, out);
+    }
+    Duration chunk_time = 1ms;
     RequestId taken = 0;
 };
 
@@ -67,11 +72,16 @@ TEST_CASE("the blobs of an image take turns at a few offers") {
     for (unsigned blob = 0; blob < 40; ++blob) rig.is_wanted(blob);
     CHECK(rig.open() == 6);
     std::map<Digest, int> chunks;
-    for (int turn = 0; turn < 46; ++turn) ++chunks[rig.next().digest];
+    const auto take_turn = [&] {
+        const auto [taker, offer] = rig.next_with_taker();
+        rig.pass_on(taker, offer);
+        ++chunks[offer.digest];
+    };
+    for (int turn = 0; turn < 46; ++turn) take_turn();
     CHECK(chunks.size() == 40);
     for (int turn = 46; turn < 40 * 8; ++turn) {
         CHECK(rig.open() <= 32);
-        ++chunks[rig.next().digest];
+        take_turn();
     }
     CHECK(rig.open() == 0);
     for (const auto& [digest, count] : chunks) CHECK(count == 8);
@@ -94,6 +104,43 @@ TEST_CASE("while other blobs wait, the last chunk of one has time to be passed o
     while (rig.open() > 0) rig.next();
     rig.wait(1s);
     CHECK_FALSE(rig.says_offering(0));
+}
+
+TEST_CASE("who keeps the first copies of some blobs to itself is offered those of the others last") {
+    // Each blob had to find that out for itself, and small ones were over before they had.
+    SourceOfMany rig;
+    for (unsigned blob = 0; blob < 40; ++blob) rig.is_wanted(blob);
+    int kept = 0;
+    for (int turn = 0; turn < 200; ++turn) {
+        const auto [taker, offer] = rig.next_with_taker();
+        if (taker == node(1)) {
+            ++kept;
+        } else {
+            rig.pass_on(taker, offer);
+        }
+    }
+    CHECK(kept <= 12);  // its share is 25
+}
+
+TEST_CASE("a second copy that a reader had to get from the source does not count as passed on") {
+    // So no mute node was ever found to be a keeper where readers waited.
+    SourceOfMany rig(64);
+    rig.chunk_time = 100ms;
+    rig.is_wanted(0);
+    std::vector<ChunkIndex> kept;
+    while (kept.size() < 2) {
+        if (const auto [taker, offer] = rig.next_with_taker(); taker == node(1)) kept.push_back(offer.chunk);
+    }
+    rig.now = rig.now + rig.chunk_time * 17;  // their taker is slow, and they are not yet offered anew
+    for (const ChunkIndex chunk : kept) {
+        const wire::GetChunk urgent{1000 + chunk, rig.blob(0), rig.grid.blob_size(), chunk, true};
+        rig.core.on_message(rig.now, node(2), urgent, rig.out);
+        REQUIRE(rig.all<ServeChunk>().back().chunk == chunk);
+    }
+    for (const ChunkIndex chunk : kept) rig.core.on_served(rig.now, node(2), 1000 + chunk, true, rig.out);
+    rig.core.on_message(rig.now, node(2), wire::Have{rig.blob(0), kept}, rig.out);
+    for (std::size_t open = rig.open(); open > 0; --open) rig.next();
+    for (int turn = 0; turn < 12; ++turn) CHECK(rig.next_with_taker().first != node(1));
 }
 
 TEST_CASE("a whole copy without a place says that it is one") {
@@ -130,6 +177,25 @@ TEST_CASE("a download waits while a whole copy says that it has no place, and no
     }
     SUBCASE("who turns it away does not say that it has the blob") { rig.is_turned_away_for(11s, false); }
     CHECK(rig.all<Failed>().size() == 1);
+}
+
+TEST_CASE("a whole copy that does not answer is waited for longer by a node that wants many blobs") {
+    // 60 nodes asked one of 4 Mbit/s for 30 blobs each, and TCP brought some of them no answer for 10 s.
+    CoreRig rig;
+    unsigned blobs = 1;
+    Duration patience = 10s;
+    SUBCASE("one") {}
+    SUBCASE("six") { blobs = 6, patience = 15s; }
+    SUBCASE("forty") { blobs = 40, patience = 30s; }
+    for (unsigned n = 0; n < blobs; ++n) {
+        rig.digest.value[1] = static_cast<std::byte>(n);
+        rig.start();
+        rig.core.on_holders(rig.now, rig.digest, {}, {{node(1), true}}, rig.out);
+    }
+    rig.wait(patience - 1s);
+    CHECK(rig.all<Failed>().empty());
+    rig.wait(2s);
+    CHECK(rig.all<Failed>().size() == blobs);
 }
 
 TEST_CASE("a source that was silent once, and says Busy while others have their turns, is a source") {

@@ -41,6 +41,20 @@ TEST_CASE("a silent peer is tried with one request at a time until a byte comes"
     CHECK(peer.usable(start + 1600ms));
 }
 
+TEST_CASE("a peer is named as silent the second time running, for a minute or until a byte comes") {
+    // Once is what a full queue does to an honest one.
+    Peer peer{NodeId{}};
+    const Instant now{1'000'000};
+    peer.put_on_probation(now, 1s);
+    CHECK(peer.silent_until() < now);
+    peer.put_on_probation(now + 2s, 1s);
+    CHECK(peer.silent_until() == now + 62s);
+    peer.on_byte(now + 3s);
+    CHECK(peer.silent_until() < now);
+    peer.put_on_probation(now + 4s, 1s);
+    CHECK(peer.silent_until() < now);
+}
+
 TEST_CASE("quarantine doubles to its limit and an absolved peer is asked at once") {
     // A liar must not come back every half minute for ever; a slandered node must come back now.
     Options options;

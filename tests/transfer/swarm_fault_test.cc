@@ -106,6 +106,26 @@ TEST_CASE("a node that stops answering costs its neighbours less than a second")
     CHECK(r.max <= 1.1 + 0.8 / seconds_of(sim.bound()));
 }
 
+TEST_CASE("who takes requests and sends nothing, or next to nothing, is named as silent, and nobody else") {
+    // A mute one has to be asked twice, a second apart: a fan-out of 2 s is often over before that.
+    for (std::uint64_t seed = 1; seed <= 5; ++seed) {
+        SimOptions options = small(12, 256, seed);
+        options.blob_time = 6s;
+        SwarmSim sim(options);
+        sim.fault(4).silent = true;
+        sim.fault(7).trickles = true;
+        sim.run(20s);
+        std::set<NodeId> silent;
+        for (std::size_t n = 1; n <= 12; ++n) {
+            if (n == 4 || n == 7) continue;  // others drop their links to these two, whose requests are lost then
+            for (const PeerTotals& peer : sim.core(n).peers(sim.now())) {
+                if (peer.silent_until > sim.now()) silent.insert(peer.node);
+            }
+        }
+        CHECK(silent == std::set{sim.id(4), sim.id(7)});
+    }
+}
+
 TEST_CASE("a node that sends a byte every 300 ms keeps no chunk for ever") {
     // Its map is true, and it is never quite silent.
     const auto last_node = [](ChunkIndex chunks, std::uint64_t seed) {

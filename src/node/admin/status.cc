@@ -202,6 +202,7 @@ void Admin::peers(const OnAdminAnswer& answer) {
             {"bytes_in", known ? moved->second.bytes_in : 0},
             {"bytes_out", known ? moved->second.bytes_out : 0},
             {"quarantined", known && moved->second.quarantined},
+            {"silent", known && moved->second.silent_until > core_.now()},
             {"self", self},
             {"state_since_s", static_cast<std::int64_t>(seconds_of(
                                   core_.now() - (self ? started_ : member.state_since)))},
@@ -245,8 +246,13 @@ AdminAnswer Admin::metrics_page() {
     const auto quarantines = core_.transfer().quarantines(core_.now());
     const auto longest = std::ranges::max_element(quarantines, {}, &transfer::Quarantine::until);
     set(gauges_->quarantined, quarantines.size());
-    // As a number, for no label names a peer.
-    set(gauges_->quarantined_id, quarantines.empty() ? 0 : std::stoull(longest->node.brief(), nullptr, 16));
+    const auto number_of = [](const NodeId& node) { return std::stoull(node.brief(), nullptr, 16); };  // no label
+    set(gauges_->quarantined_id, quarantines.empty() ? 0 : number_of(longest->node));
+    auto silent = core_.transfer().peers(core_.now());
+    std::erase_if(silent, [&](const transfer::PeerTotals& peer) { return peer.silent_until <= core_.now(); });
+    const auto latest = std::ranges::max_element(silent, {}, &transfer::PeerTotals::silent_until);
+    set(gauges_->silent, silent.size());
+    set(gauges_->silent_id, silent.empty() ? 0 : number_of(latest->node));
     const auto uploads = core_.transfer().uploads();
     const auto links = mesh_.links();
     set(gauges_->sealed_links, links.sealed);
