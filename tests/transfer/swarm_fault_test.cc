@@ -126,6 +126,15 @@ TEST_CASE("who takes requests and sends nothing, or next to nothing, is named as
     }
 }
 
+TEST_CASE("who withholds a last chunk that nobody else gives is named as silent") {
+    SwarmSim sim(small(1));
+    sim.fault(0).withholds_last = true;
+    sim.run(6s);
+    const std::vector<PeerTotals> peers = sim.core(1).peers(sim.now());
+    REQUIRE(peers.size() == 1);
+    CHECK(peers[0].silent_until > sim.now());
+}
+
 TEST_CASE("a node that sends a byte every 300 ms keeps no chunk for ever") {
     // Its map is true, and it is never quite silent.
     const auto last_node = [](ChunkIndex chunks, std::uint64_t seed) {
