@@ -31,7 +31,7 @@ struct Context {
     std::size_t downloads = 0;     // under way
     std::size_t in_flight = 0;     // requests that count in O
     double seconds_per_byte = 0;   // of recent chunks; the first guess of a new download's tau
-    Instant stored_at{};           // a chunk of any blob, the last time
+    Instant any_chunk_stored_at{};
     Patience patience{};
 
     [[nodiscard]] Peer& peer(const NodeId& id) { return peers.try_emplace(id, id).first->second; }

@@ -103,7 +103,7 @@ void Download::ask_chain_of(Instant now, const NodeId& node, Neighbour& neighbou
 
 /// Other blobs come meanwhile, so that a pause of this one says nothing against its links.
 bool Download::waits_for_its_turn(Instant now) const {
-    return source_in_sight_ && now < context_.stored_at + kChainStall && now < stored_at_ + kChunkWithin;
+    return source_in_sight_ && now < context_.any_chunk_stored_at + kChainStall && now < stored_at_ + kChunkWithin;
 }
 
 /// A chunk did not fit these links, and since then none came at all: who gave them may be the liar, and silent.

@@ -139,7 +139,7 @@ void Download::on_first_hand(Instant now, ChunkIndex chunk, Bytes end_link, Outb
 }
 
 void Download::on_stored(Instant now, const NodeId& from, ChunkIndex chunk, Outbox& out) {
-    stored_at_ = context_.stored_at = now;
+    stored_at_ = context_.any_chunk_stored_at = now;
     if (!passed_.has(chunk)) alive_at_ = now;  // else it takes no reader further than one has been
     if (!have_.set(chunk)) return;
     picker_.close(chunk);

@@ -29,7 +29,7 @@ void Download::tick(Instant now, Outbox& out) {
         if (!neighbour.answered && now >= neighbour.since + kAnswerWithin) mute.push_back(node);
     }
     for (const NodeId& node : mute) {
-        if (swarm_.named_complete(node)) on_no_answer_of_whole_copy();
+        if (swarm_.listed_complete(node)) on_no_answer_of_whole_copy();
         swarm_.note(node, Said::no_answer);
         lose_neighbour(now, node, out);
     }

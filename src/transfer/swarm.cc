@@ -187,7 +187,7 @@ bool Swarm::banned(const NodeId& node) const {
     return it != candidates_.end() && it->second.banned;
 }
 
-bool Swarm::named_complete(const NodeId& node) const {
+bool Swarm::listed_complete(const NodeId& node) const {
     const auto it = candidates_.find(node);
     return it != candidates_.end() && it->second.complete;
 }

@@ -72,8 +72,8 @@ class Swarm {
     [[nodiscard]] const std::map<NodeId, Neighbour>& all() const { return neighbours_; }
     [[nodiscard]] bool banned(const NodeId& node) const;
     /// The directory said that it has the whole blob.
-    [[nodiscard]] bool named_complete(const NodeId& node) const;
-    /// That, and it was neither lost nor mute when it was last dialled.
+    [[nodiscard]] bool listed_complete(const NodeId& node) const;
+    /// It is listed_complete(), and was neither lost nor mute when it was last dialled.
     [[nodiscard]] bool likely_complete(const NodeId& node) const;
     /// Complete holders known of.
     [[nodiscard]] std::uint32_t seeds() const;

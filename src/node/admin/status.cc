@@ -246,7 +246,8 @@ AdminAnswer Admin::metrics_page() {
     const auto quarantines = core_.transfer().quarantines(core_.now());
     const auto longest = std::ranges::max_element(quarantines, {}, &transfer::Quarantine::until);
     set(gauges_->quarantined, quarantines.size());
-    const auto number_of = [](const NodeId& node) { return std::stoull(node.brief(), nullptr, 16); };  // no label
+    // As a number, for no label names a peer.
+    const auto number_of = [](const NodeId& node) { return std::stoull(node.brief(), nullptr, 16); };
     set(gauges_->quarantined_id, quarantines.empty() ? 0 : number_of(longest->node));
     auto silent = core_.transfer().peers(core_.now());
     std::erase_if(silent, [&](const transfer::PeerTotals& peer) { return peer.silent_until <= core_.now(); });
