@@ -185,6 +185,9 @@ TEST_CASE("over the limit of links and of requests the peer is told Busy") {
     const auto message = wire::decode_transfer(*frame);
     REQUIRE(message);
     CHECK(std::get<wire::Busy>(*message).request == 4);
+    // The io thread says Busy itself, and the loop may hear of the others later. Done comes behind them all.
+    first.send(wire::TransferMessage(wire::Done{some_digest()}));
+    REQUIRE(node.wait([&] { return node.events.messages.size() > node.events.asked.size(); }));
     CHECK(node.events.asked.size() == 3);
 }
 
