@@ -11,6 +11,7 @@ import urllib.parse
 import rig
 
 MOVES = 4096  # bytes of chunks in 50 ms
+VERDICT = 4  # seconds: a request that is not answered for 2 s has its peer named, and a fan-out may be over by then
 QUARANTINE = 25  # seconds: a little less than a liar is avoided for the first time
 NO_CHUNK = 200  # bytes of each packet: more than an acknowledgement or a message has, of which a stalled node gets many
 
@@ -68,7 +69,7 @@ class Fault:
             silent = [int(peer["node_id"][:8], 16) for peer in node.peers() if peer["silent"]]
             return (int(liar[:8], 16) in silent and node.metric("fastreg_peer_silent") == len(silent) and
                     node.metric("fastreg_peer_silent_id") in silent)
-        return any(map(tells, self.living()))
+        return any(tells(node) for other, node in self.nodes.items() if other != number)
 
     def mend(self):
         """For a next round, which begins when every node knows of all others again, and nothing moves any more: what a
@@ -292,11 +293,22 @@ class Liar(Fault):
 
     def found_out(self):
         """The kinds of those that the others name."""
-        return [kind for number, kind in self.kinds().items()
-                if (self.named if kind == "forge" else self.told_silent)(number)]
+        liars = {number: kind for number, kind in self.kinds().items() if self.said(number, "lied")}
+        found, end = set(), time.monotonic() + VERDICT
+        while True:
+            found |= {number for number, kind in liars.items()
+                      if number not in found and (self.named if kind == "forge" else self.told_silent)(number)}
+            if len(found) == len(liars) or time.monotonic() > end:
+                return [kind for number, kind in liars.items() if number in found]
+            time.sleep(0.2)
+
+    def not_asked(self):
+        """The kinds of those that had no chance to lie: the last chunk is one among hundreds."""
+        return [kind for number, kind in self.kinds().items() if not self.said(number, "lied")]
 
     def words(self):
-        return f"{super().words().rstrip()}; named: {', '.join(self.found_out()) or 'nobody'}  "
+        spared = f"; not asked: {', '.join(self.not_asked())}" if self.not_asked() else ""
+        return f"{super().words().rstrip()}; named: {', '.join(self.found_out()) or 'nobody'}{spared}  "
 
     def said(self, number, word):
         return word in self.proxies[number][1].read_text().split()

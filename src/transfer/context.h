@@ -12,8 +12,10 @@
 #include "transfer/actions.h"
 #include "transfer/local_blobs.h"
 #include "transfer/options.h"
+#include "transfer/overtaken.h"
 #include "transfer/patience.h"
 #include "transfer/peer.h"
+#include "transfer/standstill.h"
 
 namespace fastreg::transfer {
 
@@ -33,6 +35,8 @@ struct Context {
     double seconds_per_byte = 0;   // of recent chunks; the first guess of a new download's tau
     Instant any_chunk_stored_at{};
     Patience patience{};
+    Standstill standstill{};
+    Overtaken overtaken{};
 
     [[nodiscard]] Peer& peer(const NodeId& id) { return peers.try_emplace(id, id).first->second; }
     [[nodiscard]] const Peer* find_peer(const NodeId& id) const {

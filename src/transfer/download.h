@@ -164,6 +164,8 @@ class Download {
     // download_pick.cc
     void measure_round_trip();
     [[nodiscard]] std::vector<Choice> choices(Instant now, std::size_t source_count);
+    /// Those that choices() leaves out because they offer each chunk once; they may have nothing left to offer.
+    [[nodiscard]] std::vector<Choice> offering_sources(Instant now);
     /// It offers each chunk once, and has offered and refused nothing to this node for a while.
     [[nodiscard]] bool quiet(Instant now, const NodeId& node, const Neighbour& source) const;
     /// No downloader among the neighbours has one of the chunks right before it, so that it is not offered soon.
@@ -195,6 +197,8 @@ class Download {
     void cancel_withdrawn(const NodeId& node, const ChunkMap& has, Outbox& out);
     void end_request(RequestId id);
     void cancel_request(const Request& request, Outbox& out);
+    /// The same for one that another node was asked for instead; its peer may still owe an answer (overtaken.h).
+    void overtake(Instant now, const Request& request, Outbox& out);
     /// The reference is good until the next request begins or ends.
     Request& ask(Instant now, const NodeId& node, ChunkIndex chunk, bool window, bool extra, Outbox& out);
     /// The two halves of ask(), for who changes the order before it goes.
@@ -205,6 +209,9 @@ class Download {
     void mark_stale(Instant now);
     bool ask_endgame(Instant now, const std::vector<Choice>& peers, Outbox& out);
     void hedge(Instant now, Outbox& out);
+    void end_standstill(Instant now, Outbox& out);
+    /// Of a chunk that was last asked for at `sent`, which may be never().
+    [[nodiscard]] Instant standstill_due(Instant sent) const;
     /// Of the first of these that has it and was not asked yet; false when there is none.
     bool ask_again(Instant now, const std::vector<Choice>& peers, ChunkIndex chunk, bool window, Outbox& out);
     [[nodiscard]] SecondCopies::Situation situation(Instant now) const;

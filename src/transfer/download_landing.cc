@@ -17,6 +17,7 @@ bool Download::on_bytes(Instant now, const NodeId& from, RequestId id, std::uint
     if (request == nullptr) return false;
     if (n == 0) {  // nothing came, and the peer is not to blame for it yet
         context_.peer(from).on_pause(now);
+        context_.standstill.on_bytes(now);
         return true;
     }
     const std::uint64_t before = std::exchange(request->got, request->got + n);
@@ -28,6 +29,7 @@ bool Download::on_bytes(Instant now, const NodeId& from, RequestId id, std::uint
         context_.patience.on_answer(now - peer.silent_since(), context_.options);
     }
     peer.on_byte(now);
+    context_.standstill.on_bytes(now);
     if (request->abandoned && picker_.is_open(request->chunk)) {
         request->abandoned = false;  // it moves again before another was asked
         picker_.close(request->chunk);
@@ -140,6 +142,7 @@ void Download::on_first_hand(Instant now, ChunkIndex chunk, Bytes end_link, Outb
 
 void Download::on_stored(Instant now, const NodeId& from, ChunkIndex chunk, Outbox& out) {
     stored_at_ = context_.any_chunk_stored_at = now;
+    context_.standstill.on_bytes(now);
     if (!passed_.has(chunk)) alive_at_ = now;  // else it takes no reader further than one has been
     if (!have_.set(chunk)) return;
     picker_.close(chunk);
@@ -154,7 +157,7 @@ void Download::on_stored(Instant now, const NodeId& from, ChunkIndex chunk, Outb
                 const double share = static_cast<double>(request.got) / static_cast<double>(grid_.size_of(chunk));
                 context_.peer(request.from).on_overtaken(now - request.sent, share);
             }
-            cancel_request(request, out);
+            overtake(now, request, out);
             found = true;
             break;
         }

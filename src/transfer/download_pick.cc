@@ -61,6 +61,14 @@ std::vector<Download::Choice> Download::choices(Instant now, std::size_t source_
     return peers;
 }
 
+std::vector<Download::Choice> Download::offering_sources(Instant now) {
+    std::vector<Choice> peers;
+    for (auto& [node, neighbour] : swarm_.all()) {
+        if (neighbour.offering && context_.peer(node).usable(now)) peers.push_back({0, 0, &node, &neighbour});
+    }
+    return peers;
+}
+
 bool Download::quiet(Instant now, const NodeId& node, const Neighbour& source) const {
     return now >= std::max(source.quiet_since, context_.peer(node).refused_at()) + kOffersQuiet;
 }

@@ -16,15 +16,14 @@ Request& Download::ask(Instant now, const NodeId& node, ChunkIndex chunk, bool w
 Request& Download::begin_request(Instant now, const NodeId& node, ChunkIndex chunk, bool extra, Outbox& out) {
     // A copy asked of a node that fell silent is given up now, except the one that probes it.
     if (!extra) {
-        std::vector<RequestId> given_up;
+        std::vector<Request> given_up;
         for (const Request& request : requests_.all()) {
             if (request.chunk == chunk && request.abandoned &&
                 context_.peer(request.from).outstanding() > 1) {
-                given_up.push_back(request.id);
-                out.push_back(CancelFetch{request.from, request.id});
+                given_up.push_back(request);
             }
         }
-        for (const RequestId id : given_up) end_request(id);
+        for (const Request& request : given_up) overtake(now, request, out);
     }
     context_.pay_for(now, grid_.size_of(chunk));
     picker_.close(chunk);
@@ -67,7 +66,11 @@ void Download::on_busy(Instant now, const NodeId& from, const wire::Busy& messag
     Peer& peer = context_.peer(from);
     peer.on_round_trip(now - request->sent);
     // A source that offers is alive: asked again at once by all who wait, it would send refusals and nothing else.
-    if (const Neighbour* source = swarm_.find(from); source != nullptr && source->offering) peer.on_refusal(now);
+    if (const Neighbour* source = swarm_.find(from); source != nullptr && source->offering) {
+        peer.on_refusal(now);
+    } else if (request->extra) {
+        context_.standstill.on_refused();
+    }
     pacing_.on_busy();
     const Duration pause = pacing_.tau().count() > 0 ? pacing_.tau() / 2 : Duration(10ms);
     peer.avoid(now + std::clamp<Duration>(pause, 200us, 500ms));
@@ -108,6 +111,11 @@ void Download::end_request(RequestId id) {
 
 void Download::cancel_request(const Request& request, Outbox& out) {
     out.push_back(CancelFetch{request.from, request.id});
+    end_request(request.id);
+}
+
+void Download::overtake(Instant now, const Request& request, Outbox& out) {
+    context_.overtaken.call_off(now, request.from, request.id, request.got, out);
     end_request(request.id);
 }
 

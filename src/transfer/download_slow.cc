@@ -1,4 +1,4 @@
-// What a slow request leads to: stale, a second copy (second_copies.h), its chunk open to others.
+// What a slow request leads to: stale, a second copy (second_copies.h, standstill.h), its chunk open to others.
 #include <algorithm>
 
 #include "transfer/download.h"
@@ -64,6 +64,23 @@ void Download::hedge(Instant now, Outbox& out) {
         const auto it = std::ranges::find(requests_.all(), head, &Request::chunk);
         if (it == requests_.all().end() || !second_copies_.for_hedge(situation(now), *it, p90_of(it->from))) continue;
         if (ask_again(now, choices(now, sources()), head, true, out)) second_copies_.on_hedge(grid_.size_of(head));
+    }
+}
+
+Instant Download::standstill_due(Instant sent) const {
+    if (sent == Instant::never() || !pacing_.measured()) return Instant::never();
+    return context_.standstill.due(sent, context_.silent_after(), context_.patience.usual_wait());
+}
+
+void Download::end_standstill(Instant now, Outbox& out) {
+    for (const Request& request : requests_.all()) {
+        if (request.trial || now < standstill_due(request.sent)) continue;
+        if (now < standstill_due(requests_.last_sent(request.chunk))) continue;
+        const ChunkIndex chunk = request.chunk;
+        if (ask_again(now, choices(now, sources()), chunk, false, out) ||
+            ask_again(now, offering_sources(now), chunk, false, out)) {
+            return context_.standstill.on_second_copy(now);
+        }
     }
 }
 

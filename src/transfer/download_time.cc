@@ -41,6 +41,7 @@ void Download::tick(Instant now, Outbox& out) {
     share_with_zone(now);
     mark_stale(now);
     hedge(now, out);
+    end_standstill(now, out);
     if (window_ > 0) let_go(out);
 
     if (now >= alive_checked_ + 1s) alive_at_ = now;  // this node stood still, not its sources
@@ -85,6 +86,7 @@ void Download::plan_wake(Instant now) {
     }
     for (const Request& request : requests_.all()) {
         if (!pacing_.measured() || !request.at_peer) continue;
+        at(standstill_due(request.sent));
         if (!request.stale) at(request.sent + pacing_.tau() * 4);
         if (picker_.open_count() == 0) at(request.sent + pacing_.tau() * 2);
     }

@@ -19,6 +19,7 @@ class Patience {
         deviation_ += (std::chrono::abs(waited - mean_) - deviation_) / 16;
         mean_ += (waited - mean_) / 16;
     }
+    [[nodiscard]] Duration usual_wait() const { return mean_; }
     [[nodiscard]] Duration silent_after(const Options& options) const {
         return std::clamp(mean_ + deviation_ * 4, options.silent_after, options.silent_after * kTimesMax);
     }

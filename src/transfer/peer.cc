@@ -41,8 +41,7 @@ void Peer::on_request_ended() {
 
 void Peer::on_byte(Instant now) {
     quiet_since_ = now;
-    if (probation_) avoid_until_ = {};
-    probation_ = false;
+    end_probation();
     moved_ = false;
 }
 
@@ -55,17 +54,21 @@ Instant Peer::silent_since() const {
 }
 
 void Peer::put_on_probation(Instant now, Duration until_next_trial) {
-    silent_until_ = {};
     if (probation_) name_as_silent(now);
     probation_ = true;
     moved_ = true;
     avoid(now + until_next_trial);
 }
 
-void Peer::on_refusal(Instant now) {
-    refused_at_ = now;
+void Peer::end_probation() {
     if (probation_) avoid_until_ = {};
     probation_ = false;
+    silent_until_ = {};
+}
+
+void Peer::on_refusal(Instant now) {
+    refused_at_ = now;
+    end_probation();
 }
 
 void Peer::quarantine(Instant now, const Options& options) {

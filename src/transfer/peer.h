@@ -53,11 +53,13 @@ class Peer {
     /// What was outstanding when the silence began was moved elsewhere already.
     [[nodiscard]] bool moved() const { return moved_; }
     [[nodiscard]] bool on_probation() const { return probation_; }
-    /// On probation, and no full queue explains it: this is the second time running, or it lasts until the link is
-    /// given up, or a few bytes of the chunk came.
+    /// Silent, and no full queue explains it: this is the second time running, or it has lasted as long as a link is
+    /// kept for, or a few bytes of the chunk came. Its next byte ends that.
     void name_as_silent(Instant now) { silent_until_ = now + kToldSilent; }
-    /// Until when operators are told so; or until its next byte.
-    [[nodiscard]] Instant silent_until() const { return probation_ ? silent_until_ : Instant{}; }
+    /// It left a request unanswered for as long, and answered later ones. No byte ends that.
+    void name_as_withholding(Instant now) { withholding_until_ = now + kToldSilent; }
+    /// Until when operators are told of either.
+    [[nodiscard]] Instant silent_until() const { return std::max(silent_until_, withholding_until_); }
     /// It turns away a request for a chunk that it has not offered. That ends a probation, too: the next byte comes
     /// with this node's next turn, after all other nodes have had theirs.
     void on_refusal(Instant now);
@@ -96,6 +98,7 @@ class Peer {
 
   private:
     void add_to_service(Duration took);
+    void end_probation();
 
     static constexpr std::size_t kSamples = 16;
     static constexpr Duration kToldSilent = 60s;  // longer than from one scrape of the metrics to the next
@@ -110,6 +113,7 @@ class Peer {
     bool probation_ = false;
     bool moved_ = false;
     Instant silent_until_{};
+    Instant withholding_until_{};
     Instant refused_at_{};
     Instant avoid_until_{};
     Instant quarantine_until_{};

@@ -55,6 +55,16 @@ std::size_t Requests::live_copies(ChunkIndex chunk) const {
         all_, [&](const Request& r) { return r.chunk == chunk && !r.abandoned; }));
 }
 
+Instant Requests::last_sent(ChunkIndex chunk) const {
+    Instant last = Instant::never();
+    for (const Request& request : all_) {
+        if (request.chunk != chunk) continue;
+        if (!request.at_peer) return Instant::never();
+        if (last == Instant::never() || request.sent > last) last = request.sent;
+    }
+    return last;
+}
+
 bool Requests::asked(const NodeId& from, ChunkIndex chunk) const {
     return std::ranges::any_of(
         all_, [&](const Request& r) { return r.chunk == chunk && r.from == from; });

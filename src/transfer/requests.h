@@ -44,6 +44,8 @@ class Requests {
     [[nodiscard]] std::size_t copies(ChunkIndex chunk) const;
     /// Requests for the chunk that somebody may be trusted to end.
     [[nodiscard]] std::size_t live_copies(ChunkIndex chunk) const;
+    /// When the chunk was last asked for; never() when it is not, or when a copy of it has landed.
+    [[nodiscard]] Instant last_sent(ChunkIndex chunk) const;
     [[nodiscard]] bool asked(const NodeId& from, ChunkIndex chunk) const;
     [[nodiscard]] bool stale_at(const NodeId& from) const;
     [[nodiscard]] std::size_t counted() const;

@@ -12,18 +12,19 @@ constexpr int kHedgeAfter = 3;    // p90 of the peer
 constexpr int kStuckAfter = 8;    // tau
 constexpr Duration kStuckMin = 500ms;
 
+bool all_older(const Situation& at, ChunkIndex chunk, Duration age) {
+    const Instant sent = at.requests.last_sent(chunk);
+    return sent != Instant::never() && at.now >= sent + age;
+}
+
 /// Every request for it is so old that no share holds another one back: a node that trickles must not keep chunks for
 /// ever, however many it was given.
 bool stuck(const Situation& at, ChunkIndex chunk) {
-    return std::ranges::all_of(at.requests.all(), [&](const Request& request) {
-        const bool old = at.now >= request.sent + std::max(kStuckMin, at.tau * kStuckAfter);
-        return request.chunk != chunk || (request.at_peer && old);
-    });
+    return all_older(at, chunk, std::max(kStuckMin, at.tau * kStuckAfter));
 }
 
-/// It is asked for once so far, and `share` of the blob has room for it; for the first duplicate it always has.
-bool may_duplicate(const Situation& at, ChunkIndex chunk, double share, std::uint64_t spent) {
-    if (at.requests.copies(chunk) >= 2) return false;
+/// `share` of the blob has room for it; for the first duplicate it always has.
+bool within_share(const Situation& at, ChunkIndex chunk, double share, std::uint64_t spent) {
     const std::uint64_t after = spent + at.grid.size_of(chunk);
     return spent == 0 || static_cast<double>(after) <= share * static_cast<double>(at.grid.blob_size());
 }
@@ -34,8 +35,8 @@ std::vector<ChunkIndex> SecondCopies::for_endgame(const Situation& at, ChunkInde
     const bool near_end = missing <= at.options.endgame_chunks;
     std::vector<std::pair<Instant, ChunkIndex>> old;
     for (const Request& request : at.requests.all()) {
-        if (!request.at_peer || at.now < request.sent + at.tau * kEndgameAfter) continue;
-        const bool within = near_end && may_duplicate(at, request.chunk, at.options.endgame_share, endgame_bytes_);
+        if (!all_older(at, request.chunk, at.tau * kEndgameAfter)) continue;  // a second peer may be slow, too
+        const bool within = near_end && within_share(at, request.chunk, at.options.endgame_share, endgame_bytes_);
         if (within || stuck(at, request.chunk)) old.emplace_back(request.sent, request.chunk);
     }
     std::ranges::sort(old);
@@ -46,7 +47,9 @@ std::vector<ChunkIndex> SecondCopies::for_endgame(const Situation& at, ChunkInde
 
 bool SecondCopies::for_hedge(const Situation& at, const Request& request, Duration p90) const {
     if (!request.at_peer || at.now < request.sent + hedge_after(at.tau, p90, at.options)) return false;
-    return may_duplicate(at, request.chunk, at.options.hedge_share, hedge_bytes_) || stuck(at, request.chunk);
+    if (stuck(at, request.chunk)) return true;
+    return at.requests.copies(request.chunk) == 1 &&
+           within_share(at, request.chunk, at.options.hedge_share, hedge_bytes_);
 }
 
 Duration SecondCopies::hedge_after(Duration tau, Duration p90, const Options& options) {

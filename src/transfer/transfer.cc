@@ -10,7 +10,6 @@ namespace {
 
 /// Two deadlines are never closer than this: a missed case must not spin the loop.
 constexpr Duration kDeadlineStep = 200us;
-constexpr Duration kNextTrial = 1s;
 
 }  // namespace
 
@@ -183,6 +182,7 @@ bool Transfer::on_chunk(Instant now, NodeId from, RequestId request, const Diges
                         const ChunkEnd& end, Outbox& out) {
     const std::size_t begin = out.size();
     impl_->context.peer(from).bytes_in += end.bytes;
+    impl_->context.overtaken.on_end(from, request);
     Download* download = impl_->find(digest);
     if (download == nullptr) return false;
     const bool awaited = download->on_chunk(now, from, request, end, out);
@@ -202,6 +202,7 @@ void Transfer::on_unlike(Instant now, const Digest& digest, std::vector<ChunkInd
 }
 
 void Transfer::on_bytes(Instant now, NodeId from, RequestId request, std::uint64_t n) {
+    impl_->context.overtaken.on_bytes(now, from, request, n);
     for (auto& [digest, download] : impl_->downloads) {
         if (!download->on_bytes(now, from, request, n)) continue;
         download->idle = false;
@@ -241,36 +242,16 @@ void Transfer::on_served(Instant now, NodeId to, RequestId request, bool ok, Out
 void Transfer::on_deadline(Instant now, Outbox& out) {
     const std::size_t begin = out.size();
     impl_->ran = now;
-    std::vector<NodeId> gone;
-    for (const NodeId& node : impl_->context.waited_for) {
-        Peer& peer = impl_->context.peer(node);
-        const Instant since = peer.silent_since();
-        if (now >= since + impl_->context.drop_after()) {
-            peer.name_as_silent(now);
-            gone.push_back(node);
-        } else if (!peer.moved() && now >= since + impl_->context.silent_after()) {
-            peer.put_on_probation(now, kNextTrial);
-            for (auto& [digest, download] : impl_->downloads) download->on_node_silent(now, node, out);
-        }
-    }
-    for (const NodeId& node : gone) {
-        out.push_back(DropLink{node, "no byte for 2 s or more on outstanding chunks"});
-        impl_->node_gone(now, node, out);
-    }
+    impl_->judge_silence(now, out);
     impl_->seeder.on_deadline(now, out);
     impl_->settle_all(now, out);
     impl_->keep_chains(out, begin);
 }
 
 Instant Transfer::next_deadline() const {
-    Instant next = impl_->seeder.next_deadline();
+    Instant next = std::min(impl_->seeder.next_deadline(), impl_->next_silence());
     for (const auto& [digest, download] : impl_->downloads) next = std::min(next, download->next_deadline());
     if (impl_->held_back) next = std::min(next, impl_->context.options.receiving->ready());
-    for (const NodeId& node : impl_->context.waited_for) {
-        const Peer& peer = impl_->context.peer(node);
-        const Context& context = impl_->context;
-        next = std::min(next, peer.silent_since() + (peer.moved() ? context.drop_after() : context.silent_after()));
-    }
     return next == Instant::never() ? next : std::max(next, impl_->ran + kDeadlineStep);
 }
 

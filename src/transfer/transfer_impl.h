@@ -47,6 +47,10 @@ struct Transfer::Impl {
     void keep_chains(const Outbox& out, std::size_t from);
     void node_gone(Instant now, const NodeId& node, Outbox& out);
 
+    // transfer_silence.cc
+    void judge_silence(Instant now, Outbox& out);
+    [[nodiscard]] Instant next_silence() const;
+
     // transfer_messages.cc
     void on_get_chunk(Instant now, const NodeId& from, const wire::GetChunk& m, Outbox& out);
     void on_interest(Instant now, const NodeId& from, const wire::Interest& m, Outbox& out);

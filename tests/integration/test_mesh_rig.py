@@ -83,7 +83,7 @@ def test_liars_among_many_blobs_are_named_and_all_others_finish():
     rig = start("--nodes", "8", "--rate", "25", "--blobs", "12", "--size", "2", "--fault", "liars")
     said = rig.communicate(timeout=180 * PATIENCE)[0]
     equal(rig.returncode, 0, said)
-    check("named: forge, mute, trickle" in said, said)
+    check(re.search("named: forge, mute, trickle(,|; not asked:) withhold", said), said)
 
 
 def test_an_interrupted_run_leaves_nothing():

@@ -55,6 +55,14 @@ TEST_CASE("a peer is named as silent the second time running, for a minute or un
     CHECK(peer.silent_until() < now);
 }
 
+TEST_CASE("a peer that withholds one chunk stays named while it gives others") {
+    Peer peer{NodeId{}};
+    const Instant now{1'000'000};
+    peer.name_as_withholding(now);
+    peer.on_byte(now + 1s);
+    CHECK(peer.silent_until() == now + 60s);
+}
+
 TEST_CASE("quarantine doubles to its limit and an absolved peer is asked at once") {
     // A liar must not come back every half minute for ever; a slandered node must come back now.
     Options options;

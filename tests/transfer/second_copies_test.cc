@@ -24,7 +24,7 @@ using Chunks = std::vector<ChunkIndex>;
 
 }  // namespace
 
-TEST_CASE("end-game: of the last eight chunks those that take twice as long as others, the oldest first, once") {
+TEST_CASE("end-game: of the last eight chunks those that take twice as long as others, the oldest first") {
     Outstanding blob;
     blob.asked(1, 199ms);
     blob.asked(2, 200ms);
@@ -33,6 +33,14 @@ TEST_CASE("end-game: of the last eight chunks those that take twice as long as o
     CHECK(blob.copies.for_endgame(blob.at(), 8) == Chunks{3, 2});
     blob.asked(3, 0ms);
     CHECK(blob.copies.for_endgame(blob.at(), 8) == Chunks{2});
+}
+
+TEST_CASE("end-game: a third peer is asked when the second is as slow as the first") {
+    // With two nodes at 1 % among 32, one fan-out in seven ended half a second late for that.
+    Outstanding blob;
+    blob.asked(1, 500ms);
+    blob.asked(1, 200ms);
+    CHECK_FALSE(blob.copies.for_endgame(blob.at(), 1).empty());
 }
 
 TEST_CASE("end-game: three in a hundred bytes at most, but for a chunk that is stuck at every peer") {

@@ -107,14 +107,13 @@ TEST_CASE("a node that stops answering costs its neighbours less than a second")
 }
 
 TEST_CASE("who takes requests and sends nothing, or next to nothing, is named as silent, and nobody else") {
-    // A mute one has to be asked twice, a second apart: a fan-out of 2 s is often over before that.
     for (std::uint64_t seed = 1; seed <= 5; ++seed) {
-        SimOptions options = small(12, 256, seed);
-        options.blob_time = 6s;
-        SwarmSim sim(options);
+        CAPTURE(seed);
+        SwarmSim sim(small(12, 256, seed));
         sim.fault(4).silent = true;
         sim.fault(7).trickles = true;
         sim.run(20s);
+        sim.go_on(3s);
         std::set<NodeId> silent;
         for (std::size_t n = 1; n <= 12; ++n) {
             if (n == 4 || n == 7) continue;  // others drop their links to these two, whose requests are lost then
@@ -123,6 +122,26 @@ TEST_CASE("who takes requests and sends nothing, or next to nothing, is named as
             }
         }
         CHECK(silent == std::set{sim.id(4), sim.id(7)});
+    }
+}
+
+TEST_CASE("who withholds a last chunk that others give is named as silent, and nobody else") {
+    for (std::uint64_t seed = 1; seed <= 5; ++seed) {
+        CAPTURE(seed);
+        SwarmSim sim(small(12, 128, seed));
+        sim.make_complete(4);  // so that it is asked
+        sim.fault(4).withholds_last = true;
+        for (std::size_t n = 5; n <= 12; ++n) sim.add_reader(n, sim.blob_size() - 1);
+        sim.run(20s);
+        CHECK(sim.ratios().unfinished == 0);
+        sim.go_on(3s);
+        std::set<NodeId> silent;
+        for (std::size_t n = 1; n <= 12; ++n) {
+            for (const PeerTotals& peer : sim.core(n).peers(sim.now())) {
+                if (peer.silent_until > sim.now()) silent.insert(peer.node);
+            }
+        }
+        CHECK(silent == std::set{sim.id(4)});
     }
 }
 

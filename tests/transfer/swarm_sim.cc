@@ -193,10 +193,7 @@ void SwarmSim::run(Duration limit) {
         });
     }
     while (!events_.empty() && events_.top().at <= end) {
-        const auto run = std::move(const_cast<Event&>(events_.top()).run);
-        now_ = events_.top().at;
-        events_.pop();
-        run();
+        step();
         if (stop_when && stop_when()) stop_when = nullptr;
         const auto over = [](const Node& node) {
             return node.complete || node.dead || node.result.failed || node.result.completed;
@@ -204,6 +201,19 @@ void SwarmSim::run(Duration limit) {
         while (first_open_ < nodes_.size() && over(*nodes_[first_open_])) ++first_open_;
         if (first_open_ == nodes_.size()) break;
     }
+}
+
+void SwarmSim::go_on(Duration span) {
+    const Instant end = now_ + span;
+    while (!events_.empty() && events_.top().at <= end) step();
+    now_ = end;
+}
+
+void SwarmSim::step() {
+    const auto run = std::move(const_cast<Event&>(events_.top()).run);
+    now_ = events_.top().at;
+    events_.pop();
+    run();
 }
 
 void SwarmSim::fetch_from_registry(std::size_t n, ChunkIndex chunk) {

@@ -78,6 +78,8 @@ class SwarmSim {
     void kill(std::size_t node);
     /// Until everybody that can has ended, or `limit`.
     void run(Duration limit);
+    /// After run(): for what falls due when all have ended.
+    void go_on(Duration span);
 
     struct Outcome {
         bool completed = false;
@@ -133,6 +135,7 @@ class SwarmSim {
     void fetch_from_registry(std::size_t n, ChunkIndex chunk);
     void pass_on(std::size_t n);
     void note_payload(Node& node) const;
+    void step();
     void drain(std::size_t n);
     void handle(std::size_t n, Action& action);
     void say(std::size_t from, std::size_t to, wire::TransferMessage message);

@@ -77,7 +77,7 @@ struct Admin::Gauges {
           quarantined_id(m.gauge("fastreg_peer_quarantined_id",
                                  "Of those the one whose time ends last: the first 8 hex digits of its id, or 0")),
           silent(m.gauge("fastreg_peer_silent",
-                         "Peers that took requests for chunks in the last minute, and have sent nothing since")),
+                         "Peers that left requests for chunks unanswered in the last minute: silent or withholding")),
           silent_id(m.gauge("fastreg_peer_silent_id",
                             "Of those the one that did so last: the first 8 hex digits of its id, or 0")),
           uploads(m.gauge("fastreg_upload_slots_inflight", "Chunks being sent to peers")),

@@ -1,0 +1,31 @@
+// When no byte of any chunk comes to a node, a second copy costs its link nothing. It then asks another peer, beyond
+// every share, long before the first one counts as silent: two that do not answer, one after the other, would else
+// keep it waiting for 800 ms (docs/decisions/0031). One at a time, of all downloads: the fault may be its own. A value.
+#pragma once
+
+#include <algorithm>
+
+#include "base/instant.h"
+
+namespace fastreg::transfer {
+
+class Standstill {
+  public:
+    /// Bytes came, or this node is the reason that none can.
+    void on_bytes(Instant now) { moved_ = now; }
+    void on_second_copy(Instant now) { asked_ = now; }
+    /// It was turned away: the next peer may be asked at once.
+    void on_refused() { asked_ = {}; }
+
+    /// When a chunk that was last asked for at `sent` may be asked for again. The other two are of Patience.
+    [[nodiscard]] Instant due(Instant sent, Duration silent_after, Duration usual_wait) const {
+        const Duration each = std::max(silent_after / 4, usual_wait * 5 / 4);
+        return std::max(moved_ + silent_after / 2, std::max(sent, asked_) + each);
+    }
+
+  private:
+    Instant moved_{};
+    Instant asked_{};
+};
+
+}  // namespace fastreg::transfer

@@ -1,0 +1,45 @@
+// What becomes of a peer that sends nothing: its chunks go to others, it is named, its link is dropped.
+#include <algorithm>
+
+#include "transfer/transfer_impl.h"
+
+namespace fastreg::transfer {
+namespace {
+
+constexpr Duration kNextTrial = 1s;
+
+}  // namespace
+
+void Transfer::Impl::judge_silence(Instant now, Outbox& out) {
+    for (const Overtaken::Open& overdue : context.overtaken.on_deadline(now, context.drop_after(), out)) {
+        Peer& peer = context.peer(overdue.from);
+        overdue.skipped ? peer.name_as_withholding(now) : peer.name_as_silent(now);
+    }
+    std::vector<NodeId> gone;
+    for (const NodeId& node : context.waited_for) {
+        Peer& peer = context.peer(node);
+        const Instant since = peer.silent_since();
+        if (now >= since + context.drop_after()) {
+            peer.name_as_silent(now);
+            gone.push_back(node);
+        } else if (!peer.moved() && now >= since + context.silent_after()) {
+            peer.put_on_probation(now, kNextTrial);
+            for (auto& [digest, download] : downloads) download->on_node_silent(now, node, out);
+        }
+    }
+    for (const NodeId& node : gone) {
+        out.push_back(DropLink{node, "no byte for 2 s or more on outstanding chunks"});
+        node_gone(now, node, out);
+    }
+}
+
+Instant Transfer::Impl::next_silence() const {
+    Instant next = context.overtaken.next_deadline(context.drop_after());
+    for (const NodeId& node : context.waited_for) {
+        const Peer& peer = context.peers.at(node);
+        next = std::min(next, peer.silent_since() + (peer.moved() ? context.drop_after() : context.silent_after()));
+    }
+    return next;
+}
+
+}  // namespace fastreg::transfer

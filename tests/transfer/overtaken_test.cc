@@ -1,0 +1,101 @@
+// A request that another node's copy has overtaken: when it is called off, and when its peer is named for it.
+#include "transfer/overtaken.h"
+
+#include "core_rig.h"
+
+namespace fastreg::transfer {
+namespace {
+
+/// A download that has ended; the node that was asked first for one of its chunks has sent nothing of it.
+struct Withheld : CoreRig {
+    Withheld() {
+        start();
+        source(1);
+        source(2);
+        owed = all<FetchChunk>().at(1);
+        for (std::size_t i = 0; all<Completed>().empty(); ++i) {
+            while (i == all<FetchChunk>().size()) wait(10ms);
+            const FetchChunk fetch = all<FetchChunk>()[i];
+            if (fetch.request != owed.request) arrive(fetch);
+        }
+    }
+    [[nodiscard]] bool called_off() const {
+        return std::ranges::count(all<CancelFetch>(), owed.request, &CancelFetch::request) == 1;
+    }
+    [[nodiscard]] std::vector<NodeId> named() const {
+        std::vector<NodeId> nodes;
+        for (const PeerTotals& peer : core.peers(now)) {
+            if (peer.silent_until > now) nodes.push_back(peer.node);
+        }
+        return nodes;
+    }
+
+    FetchChunk owed;
+};
+
+}  // namespace
+
+TEST_CASE("who withholds a chunk that another node gave is named 2 s later, though the download has ended") {
+    // It never was: its request was called off when the other copy came.
+    Withheld rig;
+    rig.wait(1999ms);
+    CHECK_FALSE(rig.called_off());
+    CHECK(rig.named().empty());
+    rig.wait(2ms);
+    CHECK(rig.called_off());
+    CHECK(rig.named() == std::vector{rig.owed.from});
+    CHECK(rig.all<DropLink>().empty());
+    CHECK(rig.core.next_deadline() == Instant::never());
+    rig.wait(60s);
+    CHECK(rig.named().empty());
+}
+
+TEST_CASE("who answers an overtaken request, however, is not named") {
+    Withheld rig;
+    const FetchChunk& owed = rig.owed;
+    rig.wait(1s);
+    SUBCASE("its bytes begin to come, and the rest is called off at once") {
+        rig.core.on_bytes(rig.now, owed.from, owed.request, 1024);
+        rig.wait(1ms);
+        CHECK(rig.called_off());
+    }
+    SUBCASE("all of it comes") { rig.arrive(owed); }
+    SUBCASE("it is busy") { rig.core.on_message(rig.now, owed.from, wire::Busy{owed.request, rig.digest}, rig.out); }
+    SUBCASE("it has it no more") {
+        rig.core.on_message(rig.now, owed.from, wire::NotHere{owed.request, rig.digest}, rig.out);
+    }
+    SUBCASE("its link breaks") { rig.core.on_link_down(rig.now, owed.from, rig.out); }
+    rig.wait(5s);
+    CHECK(rig.named().empty());
+}
+
+TEST_CASE("an overtaken request may wait for those before it and for this node, and not for those after it") {
+    const Instant now{1'000'000'000};
+    Overtaken overtaken;
+    Outbox out;
+    overtaken.call_off(now, node(1), 7, 0, out);
+    overtaken.on_bytes(now + 1s, node(1), 6, 5000);
+    CHECK(overtaken.next_deadline(2s) == now + 3s);
+    overtaken.on_bytes(now + 2s, node(1), 7, 0);
+    overtaken.on_bytes(now + 3s, node(1), 8, 5000);
+    overtaken.on_bytes(now + 3s, node(1), 7, 1);  // as good as none
+    overtaken.on_end(node(1), 8);
+    CHECK(overtaken.next_deadline(2s) == now + 4s);
+    const auto overdue = overtaken.on_deadline(now + 4s, 2s, out);
+    REQUIRE(overdue.size() == 1);
+    CHECK(overdue[0].skipped);
+}
+
+TEST_CASE("one overtaken request of each peer stays open, and none whose bytes have begun to come") {
+    const Instant now{1'000'000'000};
+    Overtaken overtaken;
+    Outbox out;
+    overtaken.call_off(now, node(1), 1, 0, out);
+    overtaken.call_off(now, node(2), 2, 1023, out);
+    CHECK(out.empty());
+    overtaken.call_off(now, node(1), 3, 0, out);
+    overtaken.call_off(now, node(3), 4, 1024, out);
+    CHECK(out.size() == 2);
+}
+
+}  // namespace fastreg::transfer

@@ -1,0 +1,67 @@
+// Nothing comes to a node: whom it asks next, and when.
+#include "core_rig.h"
+
+namespace fastreg::transfer {
+namespace {
+
+/// All of a blob but one chunk has come from node 1, 100 ms for each. That one is asked of it, and does not come.
+struct LastChunk : CoreRig {
+    LastChunk() {
+        start();
+        source(1);
+        for (std::size_t i = 0; i + 1 < grid.count(); ++i) {
+            if (i % 4 == 0) wait(100ms);
+            arrive(all<FetchChunk>().at(i));
+        }
+        out.clear();
+    }
+    /// Those that were asked for it in so long a time.
+    std::vector<FetchChunk> asked_within(Duration span) {
+        out.clear();
+        wait(span);
+        return all<FetchChunk>();
+    }
+};
+
+}  // namespace
+
+TEST_CASE("while nothing comes, one more peer is asked every 100 ms, beyond the share of the end-game") {
+    // After the one copy that the share allows, each peer that did not answer cost 400 ms.
+    LastChunk rig;
+    for (unsigned n = 2; n <= 5; ++n) rig.source(n);
+    CHECK(rig.all<FetchChunk>().size() + rig.asked_within(190ms).size() == 1);
+    CHECK(rig.asked_within(100ms).size() == 1);
+    const auto third = rig.asked_within(100ms);
+    REQUIRE(third.size() == 1);
+    CHECK(third[0].second_copy);
+    SUBCASE("not while bytes come") {
+        rig.core.on_bytes(rig.now, third[0].from, third[0].request, 1024);
+        CHECK(rig.asked_within(190ms).empty());
+    }
+    SUBCASE("the next one at once, when one is busy") {
+        rig.out.clear();
+        rig.core.on_message(rig.now, third[0].from, wire::Busy{third[0].request, rig.digest}, rig.out);
+        CHECK(rig.all<FetchChunk>().size() + rig.asked_within(10ms).size() == 1);
+    }
+}
+
+TEST_CASE("while nothing comes, a source that offers each chunk once is asked, too; ten times a second at most") {
+    // It had given the chunk to one that withholds it, had nothing else to send, and was left alone for 500 ms.
+    LastChunk rig;
+    rig.core.on_holders(rig.now, rig.digest, {}, {{node(2), true}}, rig.out);
+    wire::Map map;
+    map.digest = rig.digest;
+    map.size = rig.grid.blob_size();
+    map.complete = map.offering = true;
+    map.chunks = ChunkMap(rig.grid.count(), true);
+    rig.core.on_message(rig.now, node(2), map, rig.out);
+    CHECK(rig.asked_within(199ms).empty());
+    const auto asked = rig.asked_within(2ms);
+    REQUIRE(asked.size() == 1);
+    CHECK(asked[0].from == node(2));
+    rig.core.on_message(rig.now, node(2), wire::Busy{asked[0].request, rig.digest}, rig.out);
+    CHECK(rig.asked_within(98ms).empty());
+    CHECK(rig.asked_within(2ms).size() == 1);
+}
+
+}  // namespace fastreg::transfer
