@@ -7,10 +7,13 @@
 namespace fastreg::transfer {
 namespace {
 
+constexpr int kWaitsAgain = 4;
+
 bool answered(const Overtaken::Open& open) { return open.got >= kSignOfLife; }
 
 Instant due(const Overtaken::Open& open, Duration patience) {
-    return answered(open) ? open.since : open.since + patience;
+    if (answered(open)) return open.since;
+    return open.since + (open.overdue && !open.skipped ? patience * kWaitsAgain : patience);
 }
 
 }  // namespace
@@ -28,8 +31,9 @@ void Overtaken::on_bytes(Instant now, const NodeId& from, RequestId request, std
         open.since = now;  // it waits for this node, or for its turn
     } else if (request == open.request) {
         open.got += n;
-    } else {
+    } else if (!open.skipped) {
         open.skipped = true;
+        if (open.overdue) open.since = now;  // its link may have stood still, and the answer be right behind
     }
 }
 
@@ -38,15 +42,24 @@ void Overtaken::on_end(const NodeId& from, RequestId request) {
     if (it != open_.end() && it->second.request == request) open_.erase(it);
 }
 
-std::vector<Overtaken::Open> Overtaken::on_deadline(Instant now, Duration patience, Outbox& out) {
+std::vector<Overtaken::Open> Overtaken::on_deadline(Instant now, Duration patience, bool downloading, Outbox& out) {
     std::vector<Open> overdue;
-    std::erase_if(open_, [&](const auto& entry) {
-        const Open& open = entry.second;
-        if (now < due(open, patience)) return false;
-        out.push_back(CancelFetch{open.from, open.request});
+    for (auto it = open_.begin(); it != open_.end();) {
+        Open& open = it->second;
+        if (now < due(open, patience)) {
+            ++it;
+            continue;
+        }
         if (!answered(open)) overdue.push_back(open);
-        return true;
-    });
+        if (!answered(open) && !open.skipped && !open.overdue && downloading) {
+            open.overdue = true;
+            open.since = now;
+            ++it;
+        } else {
+            out.push_back(CancelFetch{open.from, open.request});
+            it = open_.erase(it);
+        }
+    }
     return overdue;
 }
 

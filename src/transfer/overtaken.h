@@ -22,6 +22,7 @@ class Overtaken {
         std::uint64_t got = 0;  // bytes, less than kSignOfLife
         Instant since;          // that nothing excuses its peer
         bool skipped = false;   // bytes came of what was asked after it
+        bool overdue = false;   // once, while nothing at all came from its peer
     };
 
     /// Calls the request off now, or when its peer has shown what it does with it.
@@ -32,8 +33,10 @@ class Overtaken {
     void on_end(const NodeId& from, RequestId request);
     void on_node_gone(const NodeId& node) { open_.erase(node); }
 
-    /// Calls off those that were answered, and those that have had `patience`; returns the latter.
-    [[nodiscard]] std::vector<Open> on_deadline(Instant now, Duration patience, Outbox& out);
+    /// Calls off those that were answered, and those that have had `patience`; returns the latter. While this node is
+    /// `downloading` it may ask a silent peer for more, and so learn whether that one skips the request: which then
+    /// stays open once more, for four times as long at most.
+    [[nodiscard]] std::vector<Open> on_deadline(Instant now, Duration patience, bool downloading, Outbox& out);
     [[nodiscard]] Instant next_deadline(Duration patience) const;
 
   private:

@@ -11,9 +11,13 @@ constexpr Duration kNextTrial = 1s;
 }  // namespace
 
 void Transfer::Impl::judge_silence(Instant now, Outbox& out) {
-    for (const Overtaken::Open& overdue : context.overtaken.on_deadline(now, context.drop_after(), out)) {
+    for (const auto& overdue : context.overtaken.on_deadline(now, context.drop_after(), !downloads.empty(), out)) {
         Peer& peer = context.peer(overdue.from);
-        overdue.skipped ? peer.name_as_withholding(now) : peer.name_as_silent(now);
+        if (overdue.skipped) {
+            peer.name_as_withholding(now);
+        } else {
+            peer.name_as_silent(now);
+        }
     }
     std::vector<NodeId> gone;
     for (const NodeId& node : context.waited_for) {
