@@ -61,15 +61,15 @@ class Fault:
         return any(node.metric("fastreg_peer_quarantined_id") == int(liar[:8], 16) and
                    any(peer["node_id"] == liar and peer["quarantined"] for peer in node.peers()) for node in others)
 
-    def told_silent(self, number):
-        """Another node says so in `fastreg peers`, and its metrics agree."""
+    def told_silent(self, number, witnesses):
+        """One of those nodes says so in `fastreg peers`, and its metrics agree."""
         liar = self.nodes[number].status()["node_id"]
 
         def tells(node):
             silent = [int(peer["node_id"][:8], 16) for peer in node.peers() if peer["silent"]]
             return (int(liar[:8], 16) in silent and node.metric("fastreg_peer_silent") == len(silent) and
                     node.metric("fastreg_peer_silent_id") in silent)
-        return any(tells(node) for other, node in self.nodes.items() if other != number)
+        return any(map(tells, witnesses))
 
     def mend(self):
         """For a next round, which begins when every node knows of all others again, and nothing moves any more: what a
@@ -296,11 +296,16 @@ class Liar(Fault):
         liars = {number: kind for number, kind in self.kinds().items() if self.said(number, "lied")}
         found, end = set(), time.monotonic() + VERDICT
         while True:
-            found |= {number for number, kind in liars.items()
-                      if number not in found and (self.named if kind == "forge" else self.told_silent)(number)}
+            found |= {number for number, kind in liars.items() if number not in found and self.is_named(number, kind)}
             if len(found) == len(liars) or time.monotonic() > end:
                 return [kind for number, kind in liars.items() if number in found]
             time.sleep(0.2)
+
+    def is_named(self, number, kind):
+        if kind == "forge":
+            return self.named(number)
+        # The only node that asked for the last chunk may be another liar.
+        return self.told_silent(number, self.nodes.values() if kind == "withhold" else self.living())
 
     def not_asked(self):
         """The kinds of those that had no chance to lie: the last chunk is one among hundreds."""
