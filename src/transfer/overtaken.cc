@@ -7,13 +7,13 @@
 namespace fastreg::transfer {
 namespace {
 
-constexpr int kWaitsAgain = 4;
+constexpr int kExtension = 4;  // times the patience
 
 bool answered(const Overtaken::Open& open) { return open.got >= kSignOfLife; }
 
 Instant due(const Overtaken::Open& open, Duration patience) {
     if (answered(open)) return open.since;
-    return open.since + (open.overdue && !open.skipped ? patience * kWaitsAgain : patience);
+    return open.since + (open.extended && !open.skipped ? patience * kExtension : patience);
 }
 
 }  // namespace
@@ -33,7 +33,7 @@ void Overtaken::on_bytes(Instant now, const NodeId& from, RequestId request, std
         open.got += n;
     } else if (!open.skipped) {
         open.skipped = true;
-        if (open.overdue) open.since = now;  // its link may have stood still, and the answer be right behind
+        if (open.extended) open.since = now;  // its link may have stood still, and the answer be right behind
     }
 }
 
@@ -51,8 +51,8 @@ std::vector<Overtaken::Open> Overtaken::on_deadline(Instant now, Duration patien
             continue;
         }
         if (!answered(open)) overdue.push_back(open);
-        if (!answered(open) && !open.skipped && !open.overdue && downloading) {
-            open.overdue = true;
+        if (!answered(open) && !open.skipped && !open.extended && downloading) {
+            open.extended = true;
             open.since = now;
             ++it;
         } else {

@@ -22,7 +22,7 @@ class Overtaken {
         std::uint64_t got = 0;  // bytes, less than kSignOfLife
         Instant since;          // that nothing excuses its peer
         bool skipped = false;   // bytes came of what was asked after it
-        bool overdue = false;   // once, while nothing at all came from its peer
+        bool extended = false;  // it was overdue once, while nothing at all came from its peer
     };
 
     /// Calls the request off now, or when its peer has shown what it does with it.

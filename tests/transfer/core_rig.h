@@ -63,11 +63,17 @@ struct CoreRig {
         core.on_holders(now, digest, {}, {{node(n), !has}}, out);
         map(n, grid.blob_size(), std::move(has));
     }
-    void map(unsigned n, std::uint64_t size, std::optional<ChunkMap> has = {}) {
+    /// A whole copy that offers each chunk once.
+    void offering_source(unsigned n) {
+        core.on_holders(now, digest, {}, {{node(n), true}}, out);
+        map(n, grid.blob_size(), {}, true);
+    }
+    void map(unsigned n, std::uint64_t size, std::optional<ChunkMap> has = {}, bool offering = false) {
         wire::Map map;
         map.digest = digest;
         map.size = size;
         map.complete = !has;
+        map.offering = offering;
         map.chunks = has ? *has : ChunkMap(ChunkGrid(size).count(), true);
         core.on_message(now, node(n), map, out);
     }

@@ -202,14 +202,8 @@ TEST_CASE("a source that was silent once, and says Busy while others have their 
     // Only a byte ended its probation, and with 32 nodes at 5 Mbit/s the next one came after more than 10 s.
     CoreRig rig;
     rig.start();
-    rig.core.on_holders(rig.now, rig.digest, {}, {{node(1), true}}, rig.out);
-    wire::Map map;
-    map.digest = rig.digest;
-    map.size = rig.grid.blob_size();
-    map.complete = map.offering = true;
-    map.chunks = ChunkMap(rig.grid.count(), true);
-    rig.core.on_message(rig.now, node(1), map, rig.out);
-    rig.core.on_message(rig.now, node(1), wire::Offer{rig.digest, map.size, 0}, rig.out);
+    rig.offering_source(1);
+    rig.core.on_message(rig.now, node(1), wire::Offer{rig.digest, rig.grid.blob_size(), 0}, rig.out);
     rig.wait(1s);
     std::size_t refused = 0;
     for (int step = 0; step < 300; ++step) {

@@ -48,13 +48,7 @@ TEST_CASE("while nothing comes, one more peer is asked every 100 ms, beyond the 
 TEST_CASE("while nothing comes, a source that offers each chunk once is asked, too; ten times a second at most") {
     // It had given the chunk to one that withholds it, had nothing else to send, and was left alone for 500 ms.
     LastChunk rig;
-    rig.core.on_holders(rig.now, rig.digest, {}, {{node(2), true}}, rig.out);
-    wire::Map map;
-    map.digest = rig.digest;
-    map.size = rig.grid.blob_size();
-    map.complete = map.offering = true;
-    map.chunks = ChunkMap(rig.grid.count(), true);
-    rig.core.on_message(rig.now, node(2), map, rig.out);
+    rig.offering_source(2);
     CHECK(rig.asked_within(199ms).empty());
     const auto asked = rig.asked_within(2ms);
     REQUIRE(asked.size() == 1);
