@@ -291,14 +291,14 @@ class Liar(Fault):
         """A node that finds that it was deceived cuts the bodies that it has begun with forged chunks."""
         return 1 if "forge" in self.kinds().values() else 0
 
-    def found_out(self):
-        """The kinds of those that the others name."""
+    def verdicts(self):
+        """By kind, whether the others name it. Without those that had no chance to lie: the last chunk is one among hundreds."""
         liars = {number: kind for number, kind in self.kinds().items() if self.said(number, "lied")}
         found, end = set(), time.monotonic() + VERDICT
         while True:
             found |= {number for number, kind in liars.items() if number not in found and self.is_named(number, kind)}
             if len(found) == len(liars) or time.monotonic() > end:
-                return [kind for number, kind in liars.items() if number in found]
+                return {kind: number in found for number, kind in liars.items()}
             time.sleep(0.2)
 
     def is_named(self, number, kind):
@@ -307,13 +307,13 @@ class Liar(Fault):
         # The only node that asked for the last chunk may be another liar.
         return self.told_silent(number, self.nodes.values() if kind == "withhold" else self.living())
 
-    def not_asked(self):
-        """The kinds of those that had no chance to lie: the last chunk is one among hundreds."""
-        return [kind for number, kind in self.kinds().items() if not self.said(number, "lied")]
-
     def words(self):
-        spared = f"; not asked: {', '.join(self.not_asked())}" if self.not_asked() else ""
-        return f"{super().words().rstrip()}; named: {', '.join(self.found_out()) or 'nobody'}{spared}  "
+        verdicts = self.verdicts()
+        lists = {"named": [kind for kind, named in verdicts.items() if named],
+                 "NOT NAMED": [kind for kind, named in verdicts.items() if not named],
+                 "not asked": [kind for kind in self.kinds().values() if kind not in verdicts]}
+        told = [f"{title}: {', '.join(kinds)}" for title, kinds in lists.items() if kinds]
+        return "; ".join([super().words().rstrip(), *told]) + "  "
 
     def said(self, number, word):
         return word in self.proxies[number][1].read_text().split()
