@@ -16,15 +16,6 @@ namespace fastreg::transfer {
 
 class Overtaken {
   public:
-    struct Open {
-        NodeId from;
-        RequestId request = 0;
-        std::uint64_t got = 0;  // bytes, less than kSignOfLife
-        Instant since;          // that nothing excuses its peer
-        bool skipped = false;   // bytes came of what was asked after it
-        bool extended = false;  // it was overdue once, while nothing at all came from its peer
-    };
-
     /// Calls the request off now, or when its peer has shown what it does with it.
     void call_off(Instant now, const NodeId& from, RequestId request, std::uint64_t got, Outbox& out);
     /// Of any request, as Transfer::on_bytes().
@@ -33,13 +24,20 @@ class Overtaken {
     void on_end(const NodeId& from, RequestId request);
     void on_node_gone(const NodeId& node) { open_.erase(node); }
 
-    /// Calls off those that were answered, and those that have had `patience`; returns the latter. While this node is
-    /// `downloading` it may ask a silent peer for more, and so learn whether that one skips the request: which then
-    /// stays open once more, for four times as long at most.
-    [[nodiscard]] std::vector<Open> on_deadline(Instant now, Duration patience, bool downloading, Outbox& out);
+    /// Calls off those that were answered, and those that have had `patience`; returns the peers of the latter.
+    [[nodiscard]] std::vector<NodeId> on_deadline(Instant now, Duration patience, Outbox& out);
     [[nodiscard]] Instant next_deadline(Duration patience) const;
 
   private:
+    struct Open {
+        RequestId request = 0;
+        std::uint64_t got = 0;  // bytes
+        Instant since;          // that nothing excuses its peer
+
+        [[nodiscard]] bool answered() const;
+        [[nodiscard]] Instant due(Duration patience) const { return answered() ? since : since + patience; }
+    };
+
     std::map<NodeId, Open> open_;
 };
 

@@ -53,13 +53,14 @@ class Peer {
     /// What was outstanding when the silence began was moved elsewhere already.
     [[nodiscard]] bool moved() const { return moved_; }
     [[nodiscard]] bool on_probation() const { return probation_; }
-    /// Silent, and no full queue explains it: this is the second time running, or it has lasted as long as a link is
-    /// kept for, or a few bytes of the chunk came. Its next byte ends that.
+    /// Silent, and no full queue explains it: this is the second time running, or a few bytes of the chunk came. Its
+    /// next byte ends that.
     void name_as_silent(Instant now) { silent_until_ = now + kToldSilent; }
-    /// It left a request unanswered for as long, and answered later ones. No byte ends that.
-    void name_as_withholding(Instant now) { withholding_until_ = now + kToldSilent; }
+    /// It left a request unanswered for as long as a silent link is kept. No byte ends that: who withholds one chunk
+    /// gives the others.
+    void name_as_overdue(Instant now) { overdue_until_ = now + kToldSilent; }
     /// Until when operators are told of either.
-    [[nodiscard]] Instant silent_until() const { return std::max(silent_until_, withholding_until_); }
+    [[nodiscard]] Instant silent_until() const { return std::max(silent_until_, overdue_until_); }
     /// It turns away a request for a chunk that it has not offered. That ends a probation, too: the next byte comes
     /// with this node's next turn, after all other nodes have had theirs.
     void on_refusal(Instant now);
@@ -113,7 +114,7 @@ class Peer {
     bool probation_ = false;
     bool moved_ = false;
     Instant silent_until_{};
-    Instant withholding_until_{};
+    Instant overdue_until_{};
     Instant refused_at_{};
     Instant avoid_until_{};
     Instant quarantine_until_{};

@@ -11,20 +11,15 @@ constexpr Duration kNextTrial = 1s;
 }  // namespace
 
 void Transfer::Impl::judge_silence(Instant now, Outbox& out) {
-    for (const auto& overdue : context.overtaken.on_deadline(now, context.drop_after(), !downloads.empty(), out)) {
-        Peer& peer = context.peer(overdue.from);
-        if (overdue.skipped) {
-            peer.name_as_withholding(now);
-        } else {
-            peer.name_as_silent(now);
-        }
+    for (const NodeId& node : context.overtaken.on_deadline(now, context.drop_after(), out)) {
+        context.peer(node).name_as_overdue(now);
     }
     std::vector<NodeId> gone;
     for (const NodeId& node : context.waited_for) {
         Peer& peer = context.peer(node);
         const Instant since = peer.silent_since();
         if (now >= since + context.drop_after()) {
-            peer.name_as_silent(now);
+            peer.name_as_overdue(now);
             gone.push_back(node);
         } else if (!peer.moved() && now >= since + context.silent_after()) {
             peer.put_on_probation(now, kNextTrial);

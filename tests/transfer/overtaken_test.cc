@@ -81,34 +81,7 @@ TEST_CASE("an overtaken request may wait for those before it and for this node, 
     overtaken.on_bytes(now + 3s, node(1), 7, 1);  // as good as none
     overtaken.on_end(node(1), 8);
     CHECK(overtaken.next_deadline(2s) == now + 4s);
-    const auto overdue = overtaken.on_deadline(now + 4s, 2s, true, out);
-    REQUIRE(overdue.size() == 1);
-    CHECK(overdue[0].skipped);
-}
-
-TEST_CASE("who was silent, and then answers all but the overtaken request, withholds it") {
-    // Its next byte took its name back: nothing had been asked of it in those 2 s.
-    const Instant now{1'000'000'000};
-    Overtaken overtaken;
-    Outbox out;
-    overtaken.call_off(now, node(1), 7, 0, out);
-    CHECK_FALSE(overtaken.on_deadline(now + 2s, 2s, true, out).at(0).skipped);
-    CHECK(out.empty());
-    CHECK(overtaken.next_deadline(2s) == now + 10s);
-    SUBCASE("it does") {
-        overtaken.on_bytes(now + 3s, node(1), 8, 5000);
-        overtaken.on_bytes(now + 4s, node(1), 9, 5000);
-        CHECK(overtaken.on_deadline(now + 4999ms, 2s, true, out).empty());
-        CHECK(overtaken.on_deadline(now + 5s, 2s, true, out).at(0).skipped);
-    }
-    SUBCASE("its link stood still") {
-        overtaken.on_bytes(now + 3s, node(1), 8, 5000);
-        overtaken.on_bytes(now + 3s, node(1), 7, 5000);
-        CHECK(overtaken.on_deadline(now + 3s, 2s, true, out).empty());
-    }
-    SUBCASE("it stays silent") { CHECK_FALSE(overtaken.on_deadline(now + 10s, 2s, true, out).at(0).skipped); }
-    CHECK(out.size() == 1);
-    CHECK(overtaken.next_deadline(2s) == Instant::never());
+    CHECK(overtaken.on_deadline(now + 4s, 2s, out) == std::vector{node(1)});
 }
 
 TEST_CASE("one overtaken request of each peer stays open, and none whose bytes have begun to come") {

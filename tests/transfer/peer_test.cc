@@ -58,7 +58,7 @@ TEST_CASE("a peer is named as silent the second time running, for a minute or un
 TEST_CASE("a peer that withholds one chunk stays named while it gives others") {
     Peer peer{NodeId{}};
     const Instant now{1'000'000};
-    peer.name_as_withholding(now);
+    peer.name_as_overdue(now);
     peer.on_byte(now + 1s);
     CHECK(peer.silent_until() == now + 60s);
 }

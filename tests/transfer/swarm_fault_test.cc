@@ -26,6 +26,17 @@ SwarmSim::Ratios report(const SwarmSim& sim, const char* what) {
     return r;
 }
 
+/// By any of the nodes 1 to `last`.
+std::set<NodeId> called_silent(const SwarmSim& sim, std::size_t last) {
+    std::set<NodeId> silent;
+    for (std::size_t n = 1; n <= last; ++n) {
+        for (const PeerTotals& peer : sim.core(n).peers(sim.now())) {
+            if (peer.silent_until > sim.now()) silent.insert(peer.node);
+        }
+    }
+    return silent;
+}
+
 bool named(const std::vector<NodeId>& nodes, const NodeId& id) {
     return std::ranges::find(nodes, id) != nodes.end();
 }
@@ -135,14 +146,28 @@ TEST_CASE("who withholds a last chunk that others give is named as silent, and n
         sim.run(20s);
         CHECK(sim.ratios().unfinished == 0);
         sim.go_on(3s);
-        std::set<NodeId> silent;
-        for (std::size_t n = 1; n <= 12; ++n) {
-            for (const PeerTotals& peer : sim.core(n).peers(sim.now())) {
-                if (peer.silent_until > sim.now()) silent.insert(peer.node);
-            }
-        }
-        CHECK(silent == std::set{sim.id(4)});
+        CHECK(called_silent(sim, 12) == std::set{sim.id(4)});
     }
+}
+
+TEST_CASE("who withholds a chunk early in a long fan-out is still named at its end") {
+    // No other copy came in 2 s, so its link was dropped; and the first byte on the next link took its name back.
+    std::size_t lied = 0;
+    for (std::uint64_t seed = 11; seed <= 20; ++seed) {
+        CAPTURE(seed);
+        SimOptions options = small(16, 512, seed);
+        options.blob_time = 512 * 27ms;
+        SwarmSim sim(options);
+        sim.make_complete(4);
+        sim.fault(4).withholds_last = true;
+        for (std::size_t n = 5; n <= 16; ++n) sim.add_reader(n);
+        sim.run(60s);
+        sim.go_on(3s);
+        if (sim.withheld() == 0) continue;
+        ++lied;
+        CHECK(called_silent(sim, 16) == std::set{sim.id(4)});
+    }
+    CHECK(lied >= 5);
 }
 
 TEST_CASE("who withholds a last chunk that nobody else gives is named as silent") {

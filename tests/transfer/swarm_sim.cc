@@ -403,7 +403,11 @@ void SwarmSim::handle(std::size_t n, Action& action) {
 
 void SwarmSim::start_flow(std::size_t from, const ServeChunk& serve) {
     Node& node = *nodes_[from];
-    if (node.fault.silent || (node.fault.withholds_last && grid_.is_last(serve.chunk))) return;
+    if (node.fault.silent) return;
+    if (node.fault.withholds_last && grid_.is_last(serve.chunk)) {
+        ++withheld_;
+        return;
+    }
     if (node.fault.trickles) {
         trickle(index_of(serve.to), from, serve.request);
         return;

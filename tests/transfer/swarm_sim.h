@@ -104,6 +104,8 @@ class SwarmSim {
     [[nodiscard]] ChunkIndex spread() const;
     [[nodiscard]] std::uint64_t messages() const { return messages_; }
     [[nodiscard]] std::uint64_t busy() const { return busy_; }
+    /// Requests for the last chunk that were taken and not answered.
+    [[nodiscard]] std::uint64_t withheld() const { return withheld_; }
     /// How often a node sent the blob.
     [[nodiscard]] double sent(std::size_t node) const;
     /// How often the blob went to another zone than the source's, for each such zone.
@@ -167,6 +169,7 @@ class SwarmSim {
     std::uint64_t order_ = 0;
     std::uint64_t messages_ = 0;
     std::uint64_t busy_ = 0;
+    std::uint64_t withheld_ = 0;
     std::priority_queue<Event> events_;
     std::vector<std::unique_ptr<Node>> nodes_;
     std::vector<std::size_t> holders_;
