@@ -75,6 +75,7 @@ class Seeder {
         Instant since;
         bool asked = false;
         bool served = false;
+        bool ignored = false;  // for longer than a node takes to ask: it fills no place until that one does
     };
     struct Given {
         ChunkIndex chunk = 0;
@@ -123,6 +124,8 @@ class Seeder {
     void end_pass(const Digest& digest, Seed& seed, bool for_good, Outbox& out);
     [[nodiscard]] Duration slow_after() const;
     [[nodiscard]] Instant lapses(const OpenOffer& offer) const;
+    /// Never, for one that was asked for or is ignored already.
+    [[nodiscard]] Instant counts_as_ignored(const OpenOffer& offer) const;
     [[nodiscard]] std::size_t offers_that_wait(const Seed& seed) const;
     [[nodiscard]] bool may_offer(Instant now, const Seed& seed) const;
     [[nodiscard]] std::map<NodeId, Leech>::iterator next_leech(Instant now, Seed& seed) const;

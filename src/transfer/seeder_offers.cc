@@ -16,6 +16,9 @@ constexpr int kKeeperMost = 8;
 constexpr ChunkIndex kLate = 16;   // chunks of each holder: readers wait for the first one that is missing
 constexpr int kLapseAfter = 16;    // chunk times
 constexpr Duration kLapseMin = 200ms;
+/// Of the time until it lapses. If an offer to a node that has stopped kept its place for all of that, chunks would
+/// leave more slowly, and the time would grow with that (docs/decisions/0032).
+constexpr int kIgnoredAfterOneIn = 4;
 constexpr int kArriveWithin = 64;  // chunk times
 constexpr Duration kArriveMin = 2s;
 constexpr Duration kArriveFirst = 30s;  // while nobody knows how long a chunk takes
@@ -84,6 +87,11 @@ Instant Seeder::lapses(const OpenOffer& offer) const {
     return offer.since + std::max<Duration>(kArriveMin, pace_.chunk_time * kArriveWithin);
 }
 
+Instant Seeder::counts_as_ignored(const OpenOffer& offer) const {
+    if (offer.asked || offer.ignored) return Instant::never();
+    return offer.since + (lapses(offer) - offer.since) / kIgnoredAfterOneIn;
+}
+
 std::size_t Seeder::offers_that_wait(const Seed& seed) const {
     // What still comes from a registry takes a second round trip, for its link, and both queue behind those bytes.
     const std::size_t least = context_.options.offers_open * (seed.here.full() ? 1 : 2) +
@@ -105,7 +113,7 @@ bool Seeder::may_offer(Instant now, const Seed& seed) const {
     for (const Digest& digest : context_.offering) {
         for (const OpenOffer& offer : seeds_.at(digest).open) {
             ++open;
-            if (!offer.served && now < offer.since + slow) ++waiting;
+            if (!offer.served && !offer.ignored && now < offer.since + slow) ++waiting;
         }
     }
     return waiting < most && open < most * (1 + kOnTheWay);
@@ -255,6 +263,7 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const Digest& di
         if (offer.to == from) {
             if (!offer.asked) pace_.answer = std::min(pace_.answer, now - offer.since);
             offer.asked = true;
+            offer.ignored = false;
             return Asked::offered;
         }
         (offer.since > fresh ? under_way : stuck) = true;
@@ -337,7 +346,8 @@ void Seeder::on_deadline(Instant now, Outbox& out) {
     for (const Digest& digest : offering) {
         Seed& seed = seeds_.at(digest);
         std::vector<OpenOffer> lapsed;
-        for (const OpenOffer& offer : seed.open) {
+        for (OpenOffer& offer : seed.open) {
+            if (now >= counts_as_ignored(offer)) offer.ignored = true;
             if (now >= lapses(offer)) lapsed.push_back(offer);
         }
         for (const OpenOffer& offer : lapsed) on_lapsed(now, seed, offer);
@@ -350,7 +360,7 @@ Instant Seeder::next_deadline() const {
     Instant next = Instant::never();
     for (const Digest& digest : context_.offering) {
         const Seed& seed = seeds_.at(digest);
-        for (const OpenOffer& offer : seed.open) next = std::min(next, lapses(offer));
+        for (const OpenOffer& offer : seed.open) next = std::min({next, counts_as_ignored(offer), lapses(offer)});
         if (seed.open.empty()) next = std::min(next, seed.look_again);
     }
     return next;

@@ -268,6 +268,26 @@ TEST_CASE("a quarter stops, one withholds the last chunk, a disk fills up: nobod
     }
 }
 
+TEST_CASE("a quarter of 64 nodes stops: the source's link does not stand idle for the offers to them") {
+    // Each held a place for 16 of the times between two chunks, which grew by that: up to 1.75 of the bound.
+    for (std::uint64_t seed = 1; seed <= 4; ++seed) {
+        CAPTURE(seed);
+        SimOptions options = small(64, 192, seed);
+        options.blob_time = 192 * 53ms;
+        options.rtt = 20ms;
+        options.socket_buffer = kChunkSizeMin;
+        SwarmSim sim(options);
+        for (std::size_t n = 1; n <= 64; ++n) {
+            sim.add_reader(n);
+            if (n % 4 == 0) sim.fault(n).stops = sim.now() + 3s;
+        }
+        sim.run(60s);
+        const auto r = report(sim, "a quarter of 64 stopped");
+        CHECK(r.unfinished == 0);
+        CHECK(r.max <= 1.35);  // 1.27 without the fault
+    }
+}
+
 TEST_CASE("a dozen of the source's neighbours stop at once: the others are not kept waiting by offers to them") {
     // Those held all its places, each for 16 of the times between two chunks, which grew with it: nobody finished.
     SwarmSim sim(small(48, 256));
