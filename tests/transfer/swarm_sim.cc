@@ -531,11 +531,13 @@ void SwarmSim::on_quantum(std::size_t to, const std::shared_ptr<Flow>& flow) {
     const bool sound = holds(*flow, fetch);
     const bool full = !node.passes && !fetch.trial && now_ >= node.fault.disk_full.value_or(Instant::never());
     const auto outcome = full ? ChunkOutcome::disk_full : sound ? ChunkOutcome::stored : ChunkOutcome::bad_link;
-    if (outcome == ChunkOutcome::stored && !fetch.trial && fetch.chunk < flow->version) {
+    const bool awaited = node.core->on_chunk(now_, id(flow->from), flow->request, digest_, fetch.chunk,
+                                             {outcome, flow->length}, node.out);
+    // One that was overtaken replaces no other: a partial file keeps the chunks that it has.
+    if (awaited && outcome == ChunkOutcome::stored && !fetch.trial && fetch.chunk < flow->version) {
         node.forged[fetch.chunk] = flow->version;
         ++node.result.deceived;
     }
-    node.core->on_chunk(now_, id(flow->from), flow->request, digest_, fetch.chunk, {outcome, flow->length}, node.out);
     drain(to);
 }
 
