@@ -123,7 +123,13 @@ class Seeder {
     /// Not `for_good`: it begins again with the next crowd.
     void end_pass(const Digest& digest, Seed& seed, bool for_good, Outbox& out);
     [[nodiscard]] Duration slow_after() const;
-    [[nodiscard]] Instant lapses(const OpenOffer& offer) const;
+    /// Each chunk has had its offer, and no other blob waits for its turn.
+    [[nodiscard]] bool all_offered(const Seed& seed) const { return line_.empty() && seed.given.full(); }
+    [[nodiscard]] Duration ask_within() const;
+    [[nodiscard]] Duration ignored_after() const;
+    [[nodiscard]] Instant lapses(const Seed& seed, const OpenOffer& offer) const;
+    /// When one that was asked for is taken back, since its node has said nothing more.
+    [[nodiscard]] Instant counts_as_lost(const Seed& seed, const OpenOffer& offer) const;
     /// Never, for one that was asked for or is ignored already.
     [[nodiscard]] Instant counts_as_ignored(const OpenOffer& offer) const;
     [[nodiscard]] std::size_t offers_that_wait(const Seed& seed) const;

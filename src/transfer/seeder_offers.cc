@@ -81,15 +81,30 @@ Duration Seeder::slow_after() const {
     return std::max<Duration>(kSlowMin, pace_.chunk_time * kLapseAfter);
 }
 
-Instant Seeder::lapses(const OpenOffer& offer) const {
-    if (!offer.asked) return offer.since + std::max<Duration>(kLapseMin, pace_.chunk_time * kLapseAfter);
-    if (pace_.chunk_time.count() == 0) return offer.since + kArriveFirst;
-    return offer.since + std::max<Duration>(kArriveMin, pace_.chunk_time * kArriveWithin);
+Duration Seeder::ask_within() const { return std::max<Duration>(kLapseMin, pace_.chunk_time * kLapseAfter); }
+
+Duration Seeder::ignored_after() const {
+    const Duration most = ask_within();
+    return pace_.answer >= most / 2 ? most : std::max(most / kIgnoredAfterOneIn, pace_.answer * 2);
 }
 
 Instant Seeder::counts_as_ignored(const OpenOffer& offer) const {
-    if (offer.asked || offer.ignored) return Instant::never();
-    return offer.since + (lapses(offer) - offer.since) / kIgnoredAfterOneIn;
+    return offer.asked || offer.ignored ? Instant::never() : offer.since + ignored_after();
+}
+
+/// The chunk of a busy node is often slow, too; but that one tells of other chunks meanwhile.
+Instant Seeder::counts_as_lost(const Seed& seed, const OpenOffer& offer) const {
+    const auto leech = seed.leeches.find(offer.to);
+    if (!offer.asked || pace_.chunk_time.count() == 0 || leech == seed.leeches.end()) return Instant::never();
+    return std::max(offer.since, leech->second.seen) + slow_after() * 3 / 2;
+}
+
+Instant Seeder::lapses(const Seed& seed, const OpenOffer& offer) const {
+    // With nothing else to send, a second copy costs nothing.
+    if (!offer.asked) return offer.since + (all_offered(seed) ? ignored_after() : ask_within());
+    if (pace_.chunk_time.count() == 0) return offer.since + kArriveFirst;
+    const Instant latest = offer.since + std::max<Duration>(kArriveMin, pace_.chunk_time * kArriveWithin);
+    return std::min(latest, counts_as_lost(seed, offer));
 }
 
 std::size_t Seeder::offers_that_wait(const Seed& seed) const {
@@ -207,6 +222,7 @@ Instant Seeder::spreads_until(const Seed& seed) const {
 }
 
 void Seeder::on_nothing_to_offer(Instant now, const Digest& digest, Seed& seed, Outbox& out) {
+    if (all_offered(seed)) pace_.arrived = {};  // what arrives from now on tells nothing of the uplink
     if (!seed.open.empty()) return;
     // Wait for the registry, and for those that let an offer lapse.
     seed.look_again = Instant::never();
@@ -330,14 +346,16 @@ void Seeder::close_offers(Seed& seed, const NodeId& to, std::optional<ChunkIndex
 }
 
 void Seeder::on_lapsed(Instant now, Seed& seed, const OpenOffer& offer) {
-    close_offers(seed, offer.to, offer.chunk, offer.asked);
-    if (offer.asked) seed.watched.push_back({offer.chunk, offer.to, now});
+    const bool lost = now >= counts_as_lost(seed, offer);
+    const bool under_way = offer.asked && !lost;
+    close_offers(seed, offer.to, offer.chunk, under_way);
+    if (under_way) seed.watched.push_back({offer.chunk, offer.to, now});
     const auto lapsed = seed.leeches.find(offer.to);
     if (lapsed != seed.leeches.end()) lapsed->second.offer_from = now + 1s;
     for (const Digest& digest : context_.offering) {  // or each blob would lose a place to it in turn
         auto& leeches = seeds_.at(digest).leeches;
         const auto leech = leeches.find(offer.to);
-        if (leech != leeches.end()) leech->second.mute = leech->second.seen <= offer.since;
+        if (leech != leeches.end()) leech->second.mute = lost || leech->second.seen <= offer.since;
     }
 }
 
@@ -348,7 +366,7 @@ void Seeder::on_deadline(Instant now, Outbox& out) {
         std::vector<OpenOffer> lapsed;
         for (OpenOffer& offer : seed.open) {
             if (now >= counts_as_ignored(offer)) offer.ignored = true;
-            if (now >= lapses(offer)) lapsed.push_back(offer);
+            if (now >= lapses(seed, offer)) lapsed.push_back(offer);
         }
         for (const OpenOffer& offer : lapsed) on_lapsed(now, seed, offer);
         pump(now, digest, seed, out);
@@ -360,7 +378,9 @@ Instant Seeder::next_deadline() const {
     Instant next = Instant::never();
     for (const Digest& digest : context_.offering) {
         const Seed& seed = seeds_.at(digest);
-        for (const OpenOffer& offer : seed.open) next = std::min({next, counts_as_ignored(offer), lapses(offer)});
+        for (const OpenOffer& offer : seed.open) {
+            next = std::min({next, counts_as_ignored(offer), lapses(seed, offer)});
+        }
         if (seed.open.empty()) next = std::min(next, seed.look_again);
     }
     return next;

@@ -288,6 +288,26 @@ TEST_CASE("a quarter of 64 nodes stops: the source's link does not stand idle fo
     }
 }
 
+TEST_CASE("a quarter stops near the end: what only they were given is given again, and nobody stands still") {
+    // The source waited for 64 chunk times, which grew while it was idle. All others stood still for up to 2 s.
+    for (std::uint64_t seed = 1; seed <= 9; ++seed) {
+        CAPTURE(seed);
+        SimOptions options = small(32, 192, seed);
+        options.blob_time = 192 * 53ms;
+        options.rtt = 10ms;
+        options.socket_buffer = kChunkSizeMin;
+        SwarmSim sim(options);
+        const auto percent = static_cast<int>(75 + seed % 3 * 10);
+        for (std::size_t n = 1; n <= 32; ++n) {
+            sim.add_reader(n);
+            if (n % 4 == 0) sim.fault(n).stops = sim.now() + sim.bound() * percent / 100;
+        }
+        sim.run(60s);
+        CHECK(sim.ratios().unfinished == 0);
+        for (std::size_t n = 1; n <= 32; ++n) CHECK(sim.outcome(n).stall <= 500ms);
+    }
+}
+
 TEST_CASE("a dozen of the source's neighbours stop at once: the others are not kept waiting by offers to them") {
     // Those held all its places, each for 16 of the times between two chunks, which grew with it: nobody finished.
     SwarmSim sim(small(48, 256));
