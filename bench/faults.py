@@ -11,6 +11,7 @@ import urllib.parse
 import rig
 
 MOVES = 4096  # bytes of chunks in 50 ms
+CHAIN = 32 << 10  # bytes that come before the first chunk and look like one: the links of 1,024 chunks
 VERDICT = 4  # seconds: a request that is not answered for 2 s has its peer named, and a fan-out may be over by then
 QUARANTINE = 25  # seconds: a little less than a liar is avoided for the first time
 NO_CHUNK = 200  # bytes of each packet: more than an acknowledgement or a message has, of which a stalled node gets many
@@ -23,7 +24,7 @@ class Fault:
         self.mesh, self.after = mesh, after
         self.nodes = dict(enumerate(nodes, len(mesh.hosts) - len(nodes)))  # by the number of their host
         self.lost = self.chosen()  # whose clients are not waited for
-        self.stalls, self.retried = {}, 0
+        self.stalls, self.first, self.retried = {}, 0.0, 0
 
     def chosen(self):
         """A quarter of the hosts, spread over all; never the source."""
@@ -104,6 +105,7 @@ class Fault:
         struck = False
         living = [number for number in range(1, len(clients) + 1) if number not in self.lost]
         last = {number: (self.received(number), begin) for number in living}
+        first_chunk = {number: last[number][0] + CHAIN for number in living}
         self.stalls = dict.fromkeys(living, 0.0)
         ended = set()
         while not all(clients[number - 1].over for number in living):
@@ -124,9 +126,11 @@ class Fault:
                 over = clients[number - 1].over
                 if over:
                     ended.add(number)
-                if over or got - last[number][0] >= MOVES:
-                    if moved > begin:  # the wait for the first byte is no stall
+                if over or (got - last[number][0] >= MOVES and got > first_chunk[number]):
+                    if moved > begin:
                         self.stalls[number] = max(self.stalls[number], now - moved)
+                    else:  # the wait for the first byte is no stall, and is told by itself
+                        self.first = max(self.first, now - begin)
                     moved = now
                 last[number] = (got, moved)
         if not struck:
@@ -137,7 +141,8 @@ class Fault:
     def words(self):
         worst = max(self.stalls.values())
         again = f"; {self.retried} asked again" if self.retried else ""
-        return f"{type(self).__name__.lower()} {len(self.lost)}; longest stall {worst * 1000:.0f} ms{again}  "
+        return (f"{type(self).__name__.lower()} {len(self.lost)}; all had begun after {self.first * 1000:.0f} ms; "
+                f"longest stall {worst * 1000:.0f} ms{again}  ")
 
 
 class Kill(Fault):
