@@ -110,6 +110,30 @@ TEST_CASE("a timer fires once, not early, can be moved, and may be destroyed fro
     CHECK_FALSE(timer);
 }
 
+TEST_CASE("a timer is not early on a loop that other things keep awake") {
+    // It was, by up to a millisecond: libuv rounds its clock down.
+    Loop loop;
+    int left = 20;
+    Instant due;
+    std::unique_ptr<Timer> timer;
+    const auto set = [&] {
+        std::this_thread::sleep_for(300us);  // or it is always set just after libuv's clock has moved
+        due = loop.now() + 1900us;
+        timer->set(due);
+    };
+    timer = std::make_unique<Timer>(loop, [&] {
+        CHECK(loop.now() >= due);
+        --left > 0 ? set() : loop.stop();
+    });
+    const std::function<void()> keep_awake = [&] {
+        if (left > 0) loop.post([&] { keep_awake(); });
+    };
+    set();
+    keep_awake();
+    loop.run();
+    CHECK(left == 0);
+}
+
 TEST_CASE("a moment that has passed fires at once, never() does not fire") {
     // A core whose deadline is overdue must be called, and one without a deadline must not.
     Loop loop;
