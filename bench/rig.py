@@ -478,10 +478,10 @@ def push(url, repo, path, digest, ns=None):
     if place.startswith("/"):
         place = url + place
     place += ("&" if "?" in place else "?") + "digest=" + digest
-    code = run("curl", "-sS", "-f", "-T", path, "-H", "Content-Type: application/octet-stream",
-               "-H", "Expect:", "-o", "/dev/null", "-w", "%{http_code}", place, ns=ns)
-    if code != "201":
-        raise RuntimeError(f"push of {digest} answered {code}")
+    said = run("curl", "-sS", "-T", path, "-H", "Content-Type: application/octet-stream",
+               "-H", "Expect:", "-w", "%{http_code}", place, ns=ns)
+    if not said.endswith("201"):
+        raise RuntimeError(f"push of {digest} answered {said[-3:]}: {said[:-3]}")
 
 
 def push_manifest(rig, url, repo, tag, layers, ns=None):
