@@ -19,6 +19,15 @@ SimOptions small(std::size_t nodes, ChunkIndex chunks = 128, std::uint64_t seed 
     return options;
 }
 
+/// 24 MiB over links of 20 Mbit/s.
+SimOptions on_slow_links(std::size_t nodes, Duration rtt, std::uint64_t seed) {
+    SimOptions options = small(nodes, 192, seed);
+    options.blob_time = 192 * 53ms;
+    options.rtt = rtt;
+    options.socket_buffer = kChunkSizeMin;
+    return options;
+}
+
 SwarmSim::Ratios report(const SwarmSim& sim, const char* what) {
     const auto r = sim.ratios();
     MESSAGE(std::string(what) << ": p50 " << r.p50 << " p99 " << r.p99 << " max " << r.max
@@ -272,11 +281,7 @@ TEST_CASE("a quarter of 64 nodes stops: the source's link does not stand idle fo
     // Each held a place for 16 of the times between two chunks, which grew by that: up to 1.75 of the bound.
     for (std::uint64_t seed = 1; seed <= 4; ++seed) {
         CAPTURE(seed);
-        SimOptions options = small(64, 192, seed);
-        options.blob_time = 192 * 53ms;
-        options.rtt = 20ms;
-        options.socket_buffer = kChunkSizeMin;
-        SwarmSim sim(options);
+        SwarmSim sim(on_slow_links(64, 20ms, seed));
         for (std::size_t n = 1; n <= 64; ++n) {
             sim.add_reader(n);
             if (n % 4 == 0) sim.fault(n).stops = sim.now() + 3s;
@@ -292,11 +297,7 @@ TEST_CASE("a quarter stops near the end: what only they were given is given agai
     // The source waited for 64 chunk times, which grew while it was idle. All others stood still for up to 2 s.
     for (std::uint64_t seed = 1; seed <= 9; ++seed) {
         CAPTURE(seed);
-        SimOptions options = small(32, 192, seed);
-        options.blob_time = 192 * 53ms;
-        options.rtt = 10ms;
-        options.socket_buffer = kChunkSizeMin;
-        SwarmSim sim(options);
+        SwarmSim sim(on_slow_links(32, 10ms, seed));
         const auto percent = static_cast<int>(75 + seed % 3 * 10);
         for (std::size_t n = 1; n <= 32; ++n) {
             sim.add_reader(n);
