@@ -218,7 +218,7 @@ class Full(Fault):
 
     def chosen(self):
         self.node = self.nodes[1 + self.mesh.count // 2]
-        self.node.stop()
+        self.node.leave()
         shutil.rmtree(self.node.dir)
         os.mkdir(self.node.dir)
         rig.run("mount", "-t", "tmpfs", "-o", f"size={self.ROOM_MIB}m", "small", self.node.dir)
@@ -234,7 +234,7 @@ class Full(Fault):
         return self.node.metric("fastreg_disk_full_total") > 0
 
     def undo(self):
-        self.node.stop()
+        self.node.leave()
         del self.node.flags[-2:]
         rig.run("umount", self.node.dir)
         self.node.start()
@@ -370,8 +370,9 @@ class Liars(Liar):
 
 
 def renew(node):
-    """As a new node: the others would not ask this one for a while."""
-    node.stop()
+    """As a new node: the others would not ask this one for a while. One that only stopped would stay an owner of rows for
+    10 minutes, and with two of those a push is refused."""
+    node.leave()
     shutil.rmtree(node.dir)
     node.start()
 
