@@ -26,6 +26,11 @@ const LeaseBook::Lease* LeaseBook::live(Instant now, const Shelf& shelf, const D
     return at != shelf.end() && at->second.until > now ? &at->second : nullptr;
 }
 
+bool LeaseBook::hangs(Instant now, const Lease& lease, const Terms& terms) const {
+    const bool accused = terms.stalled && !terms.holds && terms.fence == lease.terms.fence;
+    return accused && lease.terms.holds && now >= lease.asked + options_.renewal_overdue;
+}
+
 std::optional<Word> LeaseBook::word_for(Instant now, const Digest& subject, wire::LeaseScope scope) const {
     for (const wire::LeaseScope about : {scope, reach_of(wire::Told::not_now, scope)}) {
         const auto at = words_.find({subject, about});
@@ -45,7 +50,7 @@ LeaseBook::Verdict LeaseBook::judge(Instant now, const NodeId& asker, const Dige
         if (ahead) terms.fence = std::max(terms.fence, next_fence(other->terms.fence));
         // Two owners gave it while they were apart: each of them chooses the same of the two.
         const bool later = terms.holds && std::tie(terms.fence, asker) > std::tie(other->terms.fence, other->holder);
-        if (!later) return {other->holder, other->terms.fence};
+        if (!later && !hangs(now, *other, terms)) return {other->holder, other->terms.fence};
     }
     if (const auto word = word_for(now, subject, terms.scope)) return {.holder = {}, .word = *word};
     // The fetch in order waits for nobody: a range that it has come to is its own again.
@@ -65,7 +70,7 @@ LeaseBook::Verdict LeaseBook::grant(Instant now, Shelf& shelf, const NodeId& ask
     if ((!its_own && !from_another_owner) || terms.fence == 0) terms.fence = next_fence(terms.fence);
     // Without progress it runs out, and is the stalled one's only until somebody else asks.
     const Instant until = its_own && terms.stalled ? before.until : now + options_.lease_lifetime;
-    if (at != shelf.end() || has_room(now)) shelf[subject] = {asker, until, terms, its_own || terms.holds};
+    if (at != shelf.end() || has_room(now)) shelf[subject] = {asker, until, terms, its_own || terms.holds, now};
     return {asker, terms.fence};
 }
 

@@ -40,6 +40,7 @@ class LeaseBook {
         Instant until;
         Terms terms;           // its fence stays when it has ended: the next one is higher
         bool renewed = false;  // the holder asks again and again
+        Instant asked{};       // last
     };
     struct Said {
         wire::Told told = wire::Told::nothing;
@@ -49,6 +50,8 @@ class LeaseBook {
     using WordKey = std::pair<Digest, wire::LeaseScope>;
 
     [[nodiscard]] static const Lease* live(Instant now, const Shelf& shelf, const Digest& subject);
+    /// By the word of two: it no longer asks here, and answers nothing to the node that asks with `terms`.
+    [[nodiscard]] bool hangs(Instant now, const Lease& lease, const Terms& terms) const;
     [[nodiscard]] std::optional<Word> word_for(Instant now, const Digest& subject, wire::LeaseScope scope) const;
     [[nodiscard]] Verdict grant(Instant now, Shelf& shelf, const NodeId& asker, const Digest& subject, Terms terms);
     [[nodiscard]] bool has_room(Instant now);

@@ -45,6 +45,7 @@ struct Options {
     Duration lease_lifetime = 10s;        // of a right to fetch from outside without progress
     Duration lease_after_link = 2s;       // to the one that has it broke: who lives asks again by then
     Duration renewed_after_link = 700ms;  // the same of one that was renewed, as fetchers do every 300 ms
+    Duration renewal_overdue = 1500ms;    // then a lease is free for one to whom its holder is silent, too
     std::size_t leases_max = 65'536;      // kept by an owner
     Duration share_lifetime = 2s;         // of a part of a rate that is not asked for again
 };

@@ -153,7 +153,7 @@ struct LeaseTerms {
     LeaseScope scope = {};
     std::uint64_t fence = 0;  // the highest that the asker was told for the subject, at most kFenceMax
     bool holds = false;       // that was its own lease, which it renews or gives back
-    bool stalled = false;     // with `holds`: it has not got on since it asked last
+    bool stalled = false;     // with `holds`: it has not got on since it asked last; else: who has `fence` hangs
     ChunkIndex first = 0;     // the first chunk that it has yet to fetch
     ChunkIndex end = 0;       // behind the last one of a range; 0: all the rest, in order
     [[nodiscard]] bool is_range() const { return end != 0; }

@@ -117,6 +117,39 @@ TEST_CASE("a lease is renewed by progress, not by asking") {
     }
 }
 
+TEST_CASE("a fetcher that hangs loses its lease when two say so: its owner, and a node that it does not answer") {
+    // All waited until gossip called it dead, for 6 s among 24 nodes.
+    Owner owner;
+    const std::uint64_t fence = owner.ask(1).fence;
+    const Terms renews{.fence = fence, .holds = true};
+    const Terms accuses{.fence = fence, .stalled = true};
+    CHECK(owner.grants(1, renews));
+    SUBCASE("one other gets it") {
+        owner.pass(2s);
+        CHECK(owner.ask(2, accuses).fence > fence);
+        owner.pass(300ms);
+        CHECK(owner.grants(2, {.fence = fence + 1, .holds = true}));
+        owner.pass(2s);
+        CHECK_FALSE(owner.grants(3, accuses));  // that is of the one before
+        CHECK_FALSE(owner.grants(1, renews));
+    }
+    SUBCASE("not by the owner's word alone") {
+        owner.pass(2s);
+        CHECK_FALSE(owner.grants(2, {.fence = fence}));
+    }
+    SUBCASE("not while it renews it") {
+        owner.pass(2s);
+        CHECK(owner.grants(1, renews));
+        owner.pass(1s);
+        CHECK_FALSE(owner.grants(2, accuses));
+    }
+    SUBCASE("not when it has it all, and has said that it asks no more") {
+        CHECK(owner.grants(1, {.fence = fence}));
+        owner.pass(2s);
+        CHECK_FALSE(owner.grants(2, accuses));
+    }
+}
+
 TEST_CASE("what a registry said holds for who would ask with the same right, and for nobody else") {
     const Terms mine{.scope = {1, 1}}, other_repository{.scope = {1, 2}}, other_account{.scope = {2, 1}};
     Owner owner;

@@ -108,6 +108,7 @@ void Core::act(transfer::Action& action) {
         downloads_.doubted(doubted->digest, doubted->by);
     } else if (const auto* drop = std::get_if<t::DropLink>(&action)) {
         parts_.net.drop_data(drop->node, drop->why);
+        downloads_.first_hand().on_silent(drop->node);
     }
 }
 

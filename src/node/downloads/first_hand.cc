@@ -59,6 +59,7 @@ class FirstHand::Pull final : public OutsideFetch {
     bool passes = false;  // there is no room for it
     bool beside = false;  // members have it, and are slow
     NodeId fetcher;       // another node, by the last word of the directory
+    bool accuses = false;  // that one was silent, and the directory has yet to hear it
     Instant moved;        // when a new chunk was last seen
     const Instant since;  // who came first has its turn first, also when its fetch broke off
     ChunkIndex seen = 0;  // chunks that were here when the wake was set
@@ -70,6 +71,8 @@ class FirstHand::Pull final : public OutsideFetch {
     [[nodiscard]] double speed() const;
     [[nodiscard]] const std::string& site() const { return place_.site; }
     void give_back_lease(directory::Word word = {});
+    /// Without `holds`: its owner expects no more renewals, and takes their end for no sign of a node that hangs.
+    void renew_for_the_last_time();
     /// The registry gives nothing now, to whatever node. From another member it may still come: the transfer core knows
     /// when nobody is left.
     void refuse(const Error& error);
@@ -176,6 +179,11 @@ void FirstHand::Pull::give_back_lease(directory::Word word) {
     parts_.directory.give_back_lease(parts_.now(), digest_, {.scope = terms.scope}, word, parts_.directory_out);
 }
 
+void FirstHand::Pull::renew_for_the_last_time() {
+    terms.holds = terms.stalled = false;
+    parts_.directory.ask_lease(parts_.now(), owner_.next_ask_++, lease, terms, parts_.directory_out);
+}
+
 /// Whoever else waits for the lease would ask the same at once.
 void FirstHand::Pull::on_refused(const Error& error, Duration rest) {
     directory::Word word;
@@ -239,7 +247,9 @@ void FirstHand::ask_lease(const Digest& digest, Pull& pull) {
     const directory::LookupId id = next_ask_++;
     asked_.emplace(id, digest);
     pull.terms.first = pull.partial ? pull.partial->map().first_missing() : 0;
-    pull.terms.stalled = !pull.take_progress() && pull.terms.holds;
+    const bool got_on = pull.take_progress();
+    const bool accuses = std::exchange(pull.accuses, false);
+    pull.terms.stalled = pull.terms.holds ? !got_on : accuses;
     parts_.directory.ask_lease(parts_.now(), id, pull.lease, pull.terms, parts_.directory_out);
 }
 
@@ -361,6 +371,14 @@ void FirstHand::on_link_down(const NodeId& node) {
     }
 }
 
+void FirstHand::on_silent(const NodeId& node) {
+    for (const auto& [digest, pull] : pulls_) {
+        if (pull->granted || pull->fetcher != node) continue;
+        pull->accuses = true;
+        if (pull->wake != Instant::never()) pull->wake = parts_.now();
+    }
+}
+
 void FirstHand::opened(const Digest& digest, std::shared_ptr<store::Partial> partial) {
     const auto at = pulls_.find(digest);
     if (at == pulls_.end()) return;
@@ -392,6 +410,7 @@ void FirstHand::over(const Digest& digest, bool complete) {
     if (const double speed = pull->speed(); speed > 0) speeds_.put(pull->site(), speed);
     // One that came whole keeps its lease to the end: who asks before the directory knows is sent here.
     if (pull->granted && !complete) pull->give_back_lease();
+    if (pull->terms.holds && complete) pull->renew_for_the_last_time();
     pull->stop();
     ended_.push_back(std::move(pull));
     Pull* next = nullptr;  // who has waited longest, and was not woken already
@@ -513,7 +532,7 @@ void FirstHand::on_deadline(Instant now) {
         if (at == pulls_.end()) continue;
         Pull& pull = *at->second;
         const ChunkIndex here = pull.partial ? pull.partial->map().set_count() : 0;
-        if (!pull.granted && here > pull.seen) {  // it comes from the one that fetches
+        if (!pull.granted && !pull.accuses && here > pull.seen) {  // it comes from the one that fetches
             pull.seen = here;
             pull.has_moved();
             pull.wake = now + kWaitForOther;

@@ -22,6 +22,9 @@ struct LeaseStory : Puller {
             if (bytes_come) (void)origin.receiver->on_skipped(1'000);
             pass(100ms);
         }
+        return asked();
+    }
+    [[nodiscard]] std::vector<directory::Terms> asked() const {
         std::vector<directory::Terms> all;
         for (const auto& [to, frame] : net.sent) {
             const auto message = wire::decode_directory(frame);
@@ -146,6 +149,37 @@ TEST_CASE_FIXTURE(LeaseStory, "a lease that runs out is not taken at once while 
     CHECK(origin.offsets.size() == (map.complete ? 0 : 1));
     pass(4s);
     CHECK(origin.offsets.size() == 1);
+}
+
+TEST_CASE_FIXTURE(LeaseStory, "who is not answered by a fetcher that renews its lease no more takes its place") {
+    // All waited until gossip called it dead.
+    meet(core, 9);
+    Digest own = digest;  // of which this node is the first owner: no deputy answers
+    while (core.directory().owners(own).front() == peer(9)) own = digest_of(HashAlg::sha256, as_bytes(own.str()));
+    other_asks(own, {.fence = 1, .holds = true});
+    want(own, blob.size());
+    pass(500ms);
+    wire::Map map{own, blob.size(), false, false, true, ChunkMap(ChunkGrid(blob.size()).count()), {}};
+    SUBCASE("it has a chunk, and is asked for it") { map.chunks.set(0); }
+    SUBCASE("it has nothing, and owes no answer") {}
+    core.on_transfer(peer(9), wire::Interest{own, map.size, 1});
+    core.on_transfer(peer(9), map);
+    core.on_transfer(peer(9), wire::ChainPage{own, map.size, 0, Bytes(32)});
+    pass(1900ms);
+    CHECK(origin.offsets.empty());
+    pass(200ms);
+    CHECK(origin.offsets.size() == map.chunks.set_count());
+}
+
+TEST_CASE_FIXTURE(LeaseStory, "a fetcher that has it all tells the owners that it renews its lease no more") {
+    want(digest, blob.size());
+    for (unsigned n = 1; n <= 8; ++n) meet(core, n);
+    REQUIRE(renewals(false).back().holds);
+    net.sent.clear();
+    while (!origin.send(blob)) pass(1ms);
+    pass(10ms);
+    REQUIRE(ended);
+    CHECK_FALSE(asked().back().holds);
 }
 
 TEST_CASE_FIXTURE(LeaseStory, "a blob that its registry does not have is not asked for there again for some seconds") {
