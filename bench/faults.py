@@ -197,8 +197,8 @@ class Slow(Fault):
             self.mesh.shape(self.mesh.hosts[number], "eth0", self.mesh.mbit)
 
 
-class Fetcher(Kill):
-    """SIGKILL of the node that fetches the blob from its registry, for all."""
+class OfFetcher(Fault):
+    """Befalls the node that fetches the blob from its registry, for all."""
 
     def chosen(self):
         self.before = {number: self.fetched(number) for number in self.nodes}
@@ -210,6 +210,18 @@ class Fetcher(Kill):
     def strike(self):
         self.lost = {max(self.nodes, key=lambda number: self.fetched(number) - self.before[number])}
         super().strike()
+
+
+class Fetcher(OfFetcher, Kill):
+    """SIGKILL of the node that fetches the blob from its registry, for all."""
+
+
+class StoppedFetcher(OfFetcher, Stop):
+    """SIGSTOP of the node that fetches."""
+
+
+class CutFetcher(OfFetcher, Cut):
+    """The cable of the node that fetches."""
 
 
 class Full(Fault):
@@ -379,4 +391,5 @@ def renew(node):
 
 ALL = {"kill": Kill, "stop": Stop, "cut": Cut, "slow": Slow, "full": Full, "wrong": Wrong, "liars": Liars}
 SINGLE_LIARS = {"mute": Mute, "trickle": Trickle, "withhold": Withhold, "forge": Forge}
-OF_A_REGISTRY = {"fetcher": Fetcher}  # where the source is one
+# Where the source is a registry.
+OF_A_REGISTRY = {"fetcher": Fetcher, "fetcher-stop": StoppedFetcher, "fetcher-cut": CutFetcher}
