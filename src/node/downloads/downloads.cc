@@ -323,6 +323,7 @@ void Downloads::have(const Digest& digest, std::optional<ChunkIndex> chunk) {
     Download& download = at->second;
     download.moved = parts_.now();
     if (chunk && download.memory && !download.passing) download.memory->on_disk(*chunk);
+    if (chunk) first_hand_.came(digest);
     if (chunk && download.passing) first_hand_.moves(digest);
     advance_streams(digest, download, false);
 }

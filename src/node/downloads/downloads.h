@@ -74,8 +74,9 @@ class Downloads {
     /// A blob that there is no room to keep passes through memory (downloads/passing.cc): then the file of the news
     /// gives what was told only until move_stream(), and close_stream() is called after the last news too.
     /// Errc::busy when that memory is used up.
-    /// `patience`: Errc::timeout when there is no first byte, and nobody gave anything of the blob for so long; it goes
-    /// on coming for who asks again. 0: however long it takes. `waited`: of it before this call; a second is left.
+    /// `patience`: Errc::timeout when there is no first byte, and nobody gave anything of the blob for so long, nor in
+    /// the first minute of its siblings (FirstHand::sibling_came); it goes on coming for who asks again. 0: however
+    /// long it takes. `waited`: of it before this call; a second is left.
     StreamId open_stream(const Digest& digest, std::uint64_t size, std::uint64_t begin,
                          std::uint64_t end, OnNews on_news, Duration patience = {}, Duration waited = {});
     /// A blob of at most Store::kSmallMax that there was no room to keep: its bytes, which have the digest.

@@ -31,6 +31,10 @@ constexpr std::uint64_t kTellingBytes = 4 << 20;  // fewer say little of a regis
 constexpr Duration kTurnMost = 30s;
 constexpr Duration kTurnLongest = 300s;
 
+std::uint64_t repository_of(const Origin::Place& place) {
+    return xxh3_64(as_bytes(place.repository), xxh3_64(as_bytes(place.site)));
+}
+
 }  // namespace
 
 /// One blob that this node wants and no member has whole.
@@ -81,6 +85,7 @@ class FirstHand::Pull final : public OutsideFetch {
     void on_chunk(ChunkIndex chunk) override;
     void on_not_stored(store::ChunkOutcome outcome, int os_errno) override;
     void on_refused(const Error& error, Duration rest) override;
+    bool siblings_came(Instant after) override { return !beside && owner_.sibling_came(digest_) > after; }
     void tell_chunk(ChunkIndex chunk);
 
     FirstHand& owner_;
@@ -273,7 +278,7 @@ void FirstHand::on_lease(const directory::LeaseSaid& said) {
     }
     if (!said.granted) return follow(digest, pull, said);
     // A deputy has not heard of the holder; and the lease of one that has it all runs out while it shares it out.
-    if (still_follows(pull) && (said.by_deputy || whole_at_neighbour(digest))) {
+    if (still_follows(digest, pull) && (said.by_deputy || whole_at_neighbour(digest))) {
         pull.give_back_lease();
         pull.wake = parts_.now() + kWaitForOther;
         return;
@@ -288,9 +293,10 @@ void FirstHand::on_lease(const directory::LeaseSaid& said) {
     lead(digest, pull);
 }
 
-bool FirstHand::still_follows(const Pull& pull) {
+bool FirstHand::still_follows(const Digest& digest, const Pull& pull) {
+    const Instant moved = std::clamp(sibling_came(digest), pull.moved, pull.moved + kTrustOther);
     return !pull.terms.holds && pull.fetcher.known() && outage_of(pull.fetcher) == nullptr &&
-           parts_.now() < pull.moved + kTrustOverGrant;
+           parts_.now() < moved + kTrustOverGrant;
 }
 
 bool FirstHand::whole_at_neighbour(const Digest& digest) const {
@@ -400,6 +406,16 @@ void FirstHand::passes(const Digest& digest) {
 
 void FirstHand::moves(const Digest& digest) {
     if (const auto at = pulls_.find(digest); at != pulls_.end()) at->second->has_moved();
+}
+
+void FirstHand::came(const Digest& digest) {
+    if (const auto* place = places_->find(digest)) came_by_repository_.put(repository_of(*place), parts_.now());
+}
+
+Instant FirstHand::sibling_came(const Digest& digest) {
+    const auto* place = places_->find(digest);
+    const Instant* when = place == nullptr ? nullptr : came_by_repository_.find(repository_of(*place));
+    return when == nullptr ? Instant{} : *when;
 }
 
 void FirstHand::over(const Digest& digest, bool complete) {

@@ -48,6 +48,8 @@ class FirstHand {
     void passes(const Digest& digest);
     /// A member gives of what passes through.
     void moves(const Digest& digest);
+    /// A chunk of it came, from wherever.
+    void came(const Digest& digest);
     /// It has ended, well or not.
     void over(const Digest& digest, bool complete);
 
@@ -61,6 +63,10 @@ class FirstHand {
     /// When there was last a reason to wait for this blob, or this reader of one that passes through: its registry gave
     /// something of it, or of others while it waits for its turn.
     [[nodiscard]] Instant gave(const Digest& digest, ReaderId id) const;
+
+    /// When a chunk last came of any blob of its repository at that registry: the layers of an image share the links,
+    /// and one of them may get nothing for seconds.
+    [[nodiscard]] Instant sibling_came(const Digest& digest);
 
     /// Bytes a second that may come of it now, where this node fetches it and its registry has a limit; else 0.
     [[nodiscard]] std::uint64_t rate_of(const Digest& digest) const;
@@ -83,8 +89,8 @@ class FirstHand {
     using Turn = std::pair<Digest, ReaderId>;  // 0: of the download that keeps it
     void ask_lease(const Digest& digest, Pull& pull);
     // What the answer to that leads to.
-    /// Another node had the lease by the last word, its link holds, and a chunk came not long ago.
-    [[nodiscard]] bool still_follows(const Pull& pull);
+    /// Another node had the lease by the last word, its link holds, and a chunk came not long ago, or one of a sibling.
+    [[nodiscard]] bool still_follows(const Digest& digest, const Pull& pull);
     [[nodiscard]] bool whole_at_neighbour(const Digest& digest) const;
     void hear_word(const Digest& digest, Pull& pull, directory::Word word);
     void lead(const Digest& digest, Pull& pull);
@@ -112,6 +118,7 @@ class FirstHand {
     std::optional<Recent<Digest, Origin::Place>> places_{kPlacesMax};
     Recent<std::string, double> speeds_{256};  // by site
     Recent<Digest, bool> wrong_{1024};         // their registry sent other bytes than members have
+    Recent<std::uint64_t, Instant> came_by_repository_{1024};
     Recent<NodeId, Outage> outages_{1024};
     std::map<Digest, std::unique_ptr<Pull>> pulls_;
     std::map<ReaderId, std::unique_ptr<Passage>> passages_;

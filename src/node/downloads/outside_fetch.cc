@@ -204,11 +204,12 @@ void OutsideFetch::on_end(Status status, Duration rest) {
 
 void OutsideFetch::failed(const Error& error, Duration rest) {
     stop();
-    // A connection that broke is made anew, and one that fell silent if it had given something. Who refuses, or does
-    // not answer at all, is not asked again for this client.
+    // A connection that broke is made anew, and one that fell silent if it had given something or was crowded out. Who
+    // refuses, or does not answer at all, is not asked again for this client.
     const bool broke = error.code == Errc::network || error.code == Errc::protocol;
     const bool silent = error.code == Errc::timeout || error.code == Errc::unavailable;
-    const bool hopeless = rest > kRestMost || (!broke && !(silent && given_));
+    const bool crowded_out = error.code == Errc::timeout && siblings_came(since_);
+    const bool hopeless = rest > kRestMost || (!broke && !crowded_out && !(silent && given_));
     if (error.code == Errc::timeout) failures_ += 2;  // it has cost seconds
     log::warn("upstream.fetch_failed", {{"digest", digest_.brief()}, {"why", describe(error)}, {"again", !hopeless}});
     if (hopeless || ++failures_ >= kTries) {

@@ -64,6 +64,8 @@ class OutsideFetch : public Origin::Receiver {
     virtual void on_refused(const Error& error, Duration rest) = 0;
     /// There is a use for this chunk by now.
     [[nodiscard]] virtual bool wants(ChunkIndex) const { return true; }
+    /// Other blobs of its repository have got on since then: its registry is there, and the link to it may be full.
+    [[nodiscard]] virtual bool siblings_came(Instant) { return false; }
 
     Parts& parts_;
     const Digest digest_;

@@ -4,6 +4,11 @@
 #include "node/downloads/downloads.h"
 
 namespace fastreg::node {
+namespace {
+
+constexpr Duration kBehindSiblingsMost = 60s;  // a client waits for a first byte while other layers of its image come
+
+}  // namespace
 
 StreamId Downloads::open_stream(const Digest& digest, std::uint64_t size, std::uint64_t begin,
                                 std::uint64_t end, OnNews on_news, Duration patience, Duration waited) {
@@ -60,7 +65,8 @@ void Downloads::on_deadline(Instant now) {
         const Instant moved = download == downloads_.end() ? Instant{} : download->second.moved;
         const Pacer* const limit = parts_.options.transfer_options.receiving.get();
         const bool held_back = limit != nullptr && !limit->allows(now);
-        const Instant gave = held_back ? now : std::max(moved, first_hand_.gave(stream.digest, id));
+        const Instant sibling = std::min(first_hand_.sibling_came(stream.digest), stream.since + kBehindSiblingsMost);
+        const Instant gave = held_back ? now : std::max({moved, sibling, first_hand_.gave(stream.digest, id)});
         const Instant until = gave + stream.patience;
         if (until > now) {
             impatient_.emplace(until, id);

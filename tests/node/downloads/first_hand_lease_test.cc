@@ -105,6 +105,8 @@ TEST_CASE_FIXTURE(LeaseStory, "those whom the holder of a lease gives nothing ch
 
 TEST_CASE_FIXTURE(LeaseStory, "who follows a fetcher does not take its place at once because an owner is late") {
     // With 20 blobs on full links the registry was asked 30 times.
+    SlowOrigin siblings;
+    siblings.take(core, 1);
     for (unsigned n = 1; n <= 8; ++n) meet(core, n);
     const Digest cold = in_shard_of_others(core, digest);
     want(cold, blob.size());
@@ -112,7 +114,7 @@ TEST_CASE_FIXTURE(LeaseStory, "who follows a fetcher does not take its place at 
         for (const auto& [to, frame] : std::exchange(net.sent, {})) {
             const auto message = wire::decode_directory(frame);
             const auto* ask = message ? std::get_if<wire::LeaseAsk>(&*message) : nullptr;
-            if (ask == nullptr) continue;
+            if (ask == nullptr || ask->subject != cold) continue;
             core.on_frame(to, wire::Purpose::directory, wire::encode(wire::LeaseReply{ask->request, cold, peer(8)}));
             return true;
         }
@@ -124,6 +126,12 @@ TEST_CASE_FIXTURE(LeaseStory, "who follows a fetcher does not take its place at 
     }
     pass(3s);
     CHECK(origin.offsets.empty());
+    SUBCASE("nothing comes") {}
+    SUBCASE("nor while other layers of the image come") {
+        siblings.give_chunk(0);
+        pass(3s);
+        CHECK(origin.offsets.empty());
+    }
     pass(4s);
     CHECK(origin.offsets.size() == 1);
 }

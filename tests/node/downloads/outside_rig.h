@@ -116,10 +116,10 @@ struct SlowOrigin : FakeOrigin {
         asked.push_back(digest);
         return std::make_unique<Call>(*this);
     }
-    void take(Core& core, std::size_t count) {
+    void take(Core& core, std::size_t count, const std::string& repository = "library/app") {
         for (std::size_t i = 0; i < count; ++i) {
             const Digest other = digest_of(HashAlg::sha256, as_bytes(std::to_string(i)));
-            core.downloads().first_hand().found_at(other, {this, "library/app", false});
+            core.downloads().first_hand().found_at(other, {this, repository, false});
             core.downloads().acquire(other, kSize, false, std::nullopt, [](const Status&) {});
         }
         REQUIRE(readers.size() == count);

@@ -154,3 +154,54 @@ TEST_CASE("a client waits for the turn of its blob while the others get on, and 
     CHECK(reader.failed->code == Errc::timeout);
     CHECK(node.origin.offsets.empty());
 }
+
+TEST_CASE("a client waits for a layer that gets next to nothing while the other layers of its image come") {
+    // 20 blobs from a registry, 16 nodes of 10 Mbit/s: every fan-out ended with a 503.
+    SlowOrigin slow;
+    Puller node;
+    std::string repository = "library/app";
+    int fails_after = 68;  // seconds: not for ever
+    SUBCASE("of its image") {}
+    SUBCASE("not those of another one") {
+        repository = "library/other";
+        fails_after = 8;
+    }
+    slow.take(node.core, 20, repository);
+    BodyReader reader;
+    node.follow(reader, pattern(300'000));
+    int waited = 0;
+    for (std::size_t i = 0; i < 20 && !reader.failed; ++i, waited += 4) {
+        (void)node.origin.receiver->on_skipped(1'000);  // or the connection would be given up
+        slow.give_chunk(i);
+        slow.trickle(node, 4);
+    }
+    CHECK(waited == fails_after);
+}
+
+TEST_CASE("a connection that the other layers of its image have crowded out is made anew, once") {
+    // Of 40 on a full link one got no byte for 8 s, and the clients of all nodes were told 503.
+    SlowOrigin slow;
+    Puller node;
+    slow.take(node.core, 2);
+    node.want(digest_of(HashAlg::sha256, pattern(300'000)), 300'000);
+    const auto time_out = [&] {
+        REQUIRE(node.origin.receiver != nullptr);
+        node.origin.receiver->on_end(fail(Errc::timeout, "too slow"));
+        node.pass(2s);
+    };
+    SUBCASE("they come") {
+        for (std::size_t i = 0; i < 2; ++i) {
+            CHECK_FALSE(node.ended);
+            slow.give_chunk(i);
+            node.pass(1s);
+            time_out();
+        }
+        CHECK(node.origin.offsets.size() == 2);
+    }
+    SUBCASE("not where nothing comes") {
+        time_out();
+        CHECK(node.origin.offsets.size() == 1);
+    }
+    REQUIRE(node.ended);
+    CHECK(node.ended->error().code == Errc::timeout);
+}
