@@ -158,7 +158,7 @@ void ChainTrust::give_up(const std::map<NodeId, bool>& caught) {
 
 bool ChainTrust::may_give(const NodeId& giver, bool authority) const {
     const auto caught = caught_.find(giver);
-    return caught == caught_.end() || (authority && !caught->second);
+    return hears_ && (caught == caught_.end() || (authority && !caught->second));
 }
 
 bool ChainTrust::contradicted(bool by_authority) const {
@@ -177,6 +177,13 @@ void ChainTrust::set_aside() {
     adopted_.resize(own_size_);
     ++generation_;
     adopt();
+}
+
+void ChainTrust::hear_nobody() {
+    hears_ = false;
+    claims_.clear();
+    own_size_ = 0;
+    give_up({});
 }
 
 bool ChainTrust::same_links(ByteView old_links, ChunkIndex chunk) const {

@@ -70,6 +70,8 @@ class ChainTrust {
     [[nodiscard]] bool contradicted(bool by_authority) const;
     /// Prefers the claims that contradict the adopted links; nobody is caught.
     void set_aside();
+    /// Forgets all links, own ones too, and hears no claim any more.
+    void hear_nobody();
     /// Grows when adopted links are given up.
     [[nodiscard]] std::uint32_t generation() const { return generation_; }
     /// True when both links of the chunk are the same in `old_links` as in the adopted ones.
@@ -102,6 +104,7 @@ class ChainTrust {
     std::vector<std::pair<std::size_t, Bytes>> refuted_;  // links, by their offset
     std::optional<NodeId> winner_;
     std::uint32_t generation_ = 0;
+    bool hears_ = true;
 };
 
 }  // namespace fastreg::transfer

@@ -43,6 +43,7 @@ class Download {
     void on_lookup_failed(Instant now);
     void try_again(Instant now, Outbox& out);
     void on_first_hand(Instant now, ChunkIndex chunk, Bytes end_link, Outbox& out);
+    void start_anew_alone(Outbox& out);
     void on_upstream_bytes(Instant now) { alive_at_ = now; }
     /// Ends without a word of success; neighbours are told Done.
     void stop(Outbox& out);

@@ -1,5 +1,6 @@
 // The download's chain of links: asked for, given, doubted, and what was verified under a dropped one.
 #include <algorithm>
+#include <numeric>
 #include <utility>
 
 #include "transfer/download.h"
@@ -153,6 +154,19 @@ void Download::chain_dropped(Outbox& out) {
     absolve_suspects();
     send_map_to_all(out);  // withdraws what is in doubt
     end_dissent(out);
+}
+
+void Download::start_anew_alone(Outbox& out) {
+    if (over_ || !opened_) return;
+    while (!requests_.all().empty()) cancel_request(requests_.all().front(), out);
+    trust_.hear_nobody();
+    limbo_ = ChunkMap(grid_.count());
+    limbo_links_.clear();
+    absolve_suspects();
+    end_dissent(out);
+    std::vector<ChunkIndex> all(grid_.count());
+    std::iota(all.begin(), all.end(), 0);
+    on_unlike(std::move(all), out);
 }
 
 /// What is here under other links than the adopted ones.

@@ -130,6 +130,13 @@ void Transfer::on_first_hand(Instant now, const Digest& digest, ChunkIndex chunk
     impl_->keep_chains(out, begin);
 }
 
+void Transfer::start_anew_alone(Instant now, const Digest& digest, Outbox& out) {
+    Download* download = impl_->find(digest);
+    if (download == nullptr) return;
+    download->start_anew_alone(out);
+    impl_->settle(now, *download, out);
+}
+
 void Transfer::on_upstream_bytes(Instant now, const Digest& digest) {
     if (Download* download = impl_->find(digest)) download->on_upstream_bytes(now);
 }
@@ -309,6 +316,11 @@ std::vector<Quarantine> Transfer::quarantines(Instant now) const {
         if (peer.quarantined(now)) all.push_back({node, peer.quarantined_until(), peer.lie_about, peer.lie});
     }
     return all;
+}
+
+bool Transfer::convicted(Instant now, const NodeId& node) const {
+    const Peer* peer = impl_->context.find_peer(node);
+    return peer != nullptr && peer->convicted(now);
 }
 
 bool Transfer::serving(const Digest& digest) const {

@@ -123,6 +123,9 @@ class Transfer {
     /// Chunk `chunk` came from upstream and is stored; `end_link` is S_(chunk+1), empty for the last
     /// chunk (whose hash the driver compared with the digest). In order from 0 it makes the chain.
     void on_first_hand(Instant now, const Digest& digest, ChunkIndex chunk, Bytes end_link, Outbox& out);
+    /// What upstream sent does not fit what came from members. Every chunk is given up (Unverify), and from now on no
+    /// links count but those of on_first_hand(). Not for a blob that passes through.
+    void start_anew_alone(Instant now, const Digest& digest, Outbox& out);
     /// Upstream sent bytes of a chunk that is not whole yet: the download has a source.
     void on_upstream_bytes(Instant now, const Digest& digest);
     void cancel(Instant now, const Digest& digest, Outbox& out);
@@ -177,6 +180,8 @@ class Transfer {
     [[nodiscard]] std::optional<DownloadView> explain(Instant now, const Digest& digest) const;
     /// Nodes that are asked for nothing at present, because of what they sent or claimed.
     [[nodiscard]] std::vector<Quarantine> quarantines(Instant now) const;
+    /// In quarantine for a lie that is proven.
+    [[nodiscard]] bool convicted(Instant now, const NodeId& node) const;
     [[nodiscard]] UploadCounts uploads() const;
     /// Chunks of it are being sent, or asked for and waiting.
     [[nodiscard]] bool serving(const Digest& digest) const;

@@ -86,6 +86,14 @@ def test_liars_among_many_blobs_are_named_and_all_others_finish():
     check(re.search("named: forge, mute, trickle(,|; not asked:) withhold", said), said)
 
 
+def test_a_forger_is_the_only_one_that_has_a_blob_of_a_registry():
+    """All went on behind the forged chunks, took the registry for the liar, and never got the blob."""
+    rig = start("--nodes", "6", "--rate", "50", "--size", "8", "--registry", "--fault", "forge")
+    said = rig.communicate(timeout=180 * PATIENCE)[0]
+    equal(rig.returncode, 0, said)
+    check("named: forge" in said, said)
+
+
 def test_an_interrupted_run_leaves_nothing():
     for number in (signal.SIGINT, signal.SIGTERM):
         rig = in_the_middle_of_a_fan_out()

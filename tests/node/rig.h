@@ -101,7 +101,7 @@ struct SilentNet : Net {
     }
     void keep_links(std::vector<NodeId>) override {}
     void send_data(NodeId to, const Endpoint&, wire::TransferMessage) override { data_to.push_back(to); }
-    void fetch(Fetch) override {}
+    void fetch(Fetch one) override { fetches.push_back(one.request); }
     void cancel_fetch(NodeId, RequestId) override {}
     void serve(Serve) override {}
     void cancel_serve(NodeId, RequestId) override {}
@@ -113,6 +113,7 @@ struct SilentNet : Net {
     std::vector<Digest> forgotten;
     std::vector<Endpoint> sent_to;
     std::vector<NodeId> data_to;
+    std::vector<RequestId> fetches;
     std::vector<std::pair<NodeId, wire::Frame>> sent;
 };
 

@@ -259,7 +259,10 @@ void Downloads::on_found(const directory::Found& found) {
         holders.push_back({holder.node, holder.kind != directory::HolderKind::partial});
     }
     parts_.transfer.on_holders(parts_.now(), found.digest, found.size, holders, parts_.transfer_out);
-    if (std::ranges::any_of(holders, &transfer::Holder::complete)) {
+    const auto has_it = [this](const transfer::Holder& holder) {
+        return holder.complete && !parts_.transfer.convicted(parts_.now(), holder.node);
+    };
+    if (std::ranges::any_of(holders, has_it)) {
         look_beside(found.digest);
     } else {
         fetch_first_hand(found.digest);

@@ -62,6 +62,7 @@ class FirstHand::Pull final : public OutsideFetch {
     bool queued = false;  // for its turn
     bool passes = false;  // there is no room for it
     bool beside = false;  // members have it, and are slow
+    bool alone = false;   // what members gave was forged, or the registry lies: all of it comes from there
     NodeId fetcher;       // another node, by the last word of the directory
     bool accuses = false;  // that one was silent, and the directory has yet to hear it
     Instant moved;        // when a new chunk was last seen
@@ -87,9 +88,12 @@ class FirstHand::Pull final : public OutsideFetch {
     void on_refused(const Error& error, Duration rest) override;
     bool siblings_came(Instant after) override { return !beside && owner_.sibling_came(digest_) > after; }
     void tell_chunk(ChunkIndex chunk);
+    /// Chunks are here that this pull has not taken from the registry.
+    [[nodiscard]] bool has_second_hand() const;
 
     FirstHand& owner_;
     bool refused_ = false;
+    ChunkIndex fetched_ = 0;  // chunks that it has taken from the registry
     Instant first_ = Instant::never();  // chunk that the registry gave
     Instant last_{};
     std::uint64_t bytes_ = 0;  // behind the first
@@ -141,6 +145,7 @@ double FirstHand::Pull::speed() const {
 
 void FirstHand::Pull::on_chunk(ChunkIndex chunk) {
     has_moved();
+    ++fetched_;
     last_ = moved;
     if (first_ == Instant::never()) {
         first_ = moved;
@@ -149,6 +154,12 @@ void FirstHand::Pull::on_chunk(ChunkIndex chunk) {
     }
     owner_.came_ = moved;
     tell_chunk(chunk);
+}
+
+bool FirstHand::Pull::has_second_hand() const {
+    if (partial && partial->map().set_count() > fetched_) return true;
+    const auto view = parts_.transfer.status(digest_);  // one that a member was faster with counts as fetched, too
+    return view && std::ranges::any_of(view->sources, [&](const auto& source) { return source.node != parts_.self; });
 }
 
 void FirstHand::Pull::on_not_stored(store::ChunkOutcome outcome, int os_errno) {
@@ -162,6 +173,12 @@ void FirstHand::Pull::on_not_stored(store::ChunkOutcome outcome, int os_errno) {
         const Errc code = outcome == ChunkOutcome::disk_full ? Errc::no_space : Errc::io;
         const std::string what = "storing " + digest_.str() + " as it comes from upstream";
         return owner_.events_.no_room(digest_, {code, os_errno, what});
+    }
+    if (!alone && has_second_hand()) {
+        log::warn("upstream.fetch_anew", {{"digest", digest_.brief()}, {"why", "it does not fit what members gave"}});
+        alone = true;
+        partial = nullptr;  // opened() brings an empty one
+        return parts_.transfer.start_anew_alone(parts_.now(), digest_, parts_.transfer_out);
     }
     // Which of its chunks are wrong nobody can say: the next pull begins anew.
     if (beside) owner_.wrong_.put(digest_, true);
@@ -206,8 +223,8 @@ void FirstHand::Pull::refuse(const Error& error) {
         return;
     }
     const auto view = parts_.transfer.status(digest_);
-    const bool alone = !view || std::ranges::all_of(view->neighbours, [](const auto& n) { return n.second == 0; });
-    if (alone) owner_.events_.failed(digest_, error);
+    const bool nobody = !view || std::ranges::all_of(view->neighbours, [](const auto& n) { return n.second == 0; });
+    if (nobody) owner_.events_.failed(digest_, error);
 }
 
 FirstHand::FirstHand(Parts& parts, Events events) : parts_(parts), events_(std::move(events)), rates_(parts) {}
@@ -329,6 +346,7 @@ void FirstHand::lead(const Digest& digest, Pull& pull) {
 /// Another node has the lease.
 void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseSaid& said) {
     const Instant now = parts_.now();
+    if (pull.alone) return lead(digest, pull);
     if (pull.terms.holds) {
         if (said.by_deputy || said.fence < pull.terms.fence) return lead(digest, pull);
         // This node stood still, or got nothing, and its successor fetches the rest.
@@ -343,11 +361,12 @@ void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseS
     Duration trust = std::max<Duration>(kTrustOther, std::chrono::milliseconds(chunk * 1000 / kSlowLine));
     if (const Pacer* pacer = pull.origin().pacer(); pacer != nullptr && pacer->limited()) trust = kTrustLimited;
     const bool in_vain = now >= pull.moved + trust;
-    if (!pull.is_apart() && (in_vain || unreachable(said.fetcher))) {
+    const bool lies = parts_.transfer.convicted(now, said.fetcher);
+    if (!pull.is_apart() && (in_vain || lies || unreachable(said.fetcher))) {
         pull.go_apart();
         return ask_lease(digest, pull);
     }
-    if (in_vain) return lead(digest, pull);
+    if (in_vain || lies) return lead(digest, pull);
     pull.granted = false;
     pull.fetcher = said.fetcher;
     pull.wake = now + kWaitForOther;

@@ -16,8 +16,11 @@ constexpr double kSecondsLeft = 10;  // at the pace of the members; less is not 
 
 bool slower_than_registry(const transfer::DownloadView& pull, Instant now, double registry) {
     if (pull.without_source >= kSilent) {
-        // In a crowd a whole copy has no place for everybody at first, and says so.
-        return std::ranges::find(pull.peers, transfer::Said::busy, &transfer::PeerView::said) == pull.peers.end();
+        // In a crowd a whole copy has no place for everybody at first, and says so. Of a neighbour with a part it is
+        // the last word on some chunk, however long ago.
+        return std::ranges::none_of(pull.peers, [](const transfer::PeerView& peer) {
+            return peer.said == transfer::Said::busy && (peer.complete || peer.chunks == 0);
+        });
     }
     if (!pull.size || pull.bytes_per_second < 1 || now < pull.since + kSettled) return false;
     const auto chunk = static_cast<double>(ChunkGrid(*pull.size).chunk_size());

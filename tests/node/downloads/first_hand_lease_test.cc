@@ -179,6 +179,23 @@ TEST_CASE_FIXTURE(LeaseStory, "who is not answered by a fetcher that renews its 
     CHECK(origin.offsets.size() == map.chunks.set_count());
 }
 
+TEST_CASE_FIXTURE(LeaseStory, "a fetcher that is caught at a lie is not waited for") {
+    // It was for 15 s, and clients were told 503 after 8.
+    other_asks(digest);
+    want(digest, blob.size());
+    pass(1s);
+    wire::Map map{digest, blob.size(), false, false, true, ChunkMap(ChunkGrid(blob.size()).count()), {}};
+    map.chunks.set(0);
+    core.on_transfer(peer(9), wire::Interest{digest, map.size, 1});
+    core.on_transfer(peer(9), map);
+    core.on_transfer(peer(9), wire::ChainPage{digest, map.size, 0, Bytes(32)});
+    REQUIRE(net.fetches.size() == 1);
+    core.on_fetch_end(peer(9), net.fetches.front(), {transfer::ChunkOutcome::bad_link});
+    CHECK(origin.offsets.empty());
+    pass(2s);
+    CHECK(origin.offsets.size() == 1);
+}
+
 TEST_CASE_FIXTURE(LeaseStory, "a fetcher that has it all tells the owners that it renews its lease no more") {
     want(digest, blob.size());
     for (unsigned n = 1; n <= 8; ++n) meet(core, n);

@@ -47,6 +47,38 @@ TEST_CASE("a blob that comes from outside goes on over chunks that are here alre
     CHECK(*node.ended);
 }
 
+TEST_CASE("a blob from outside that does not fit the chunks that are here is fetched anew, once") {
+    // They were a forger's. The registry was taken for the liar, and not asked for that blob again.
+    Puller node;
+    const Bytes blob = pattern(3'000'000);
+    const Digest digest = digest_of(HashAlg::sha256, blob);
+    const std::size_t chunk = ChunkGrid(blob.size()).size_of(0);
+    Bytes forged = blob;
+    forged[0] ^= std::byte{1};
+    std::shared_ptr<store::Partial> partial;
+    node.disk.store->open_partial(digest, blob.size(), [&](auto opened) { partial = *opened; });
+    REQUIRE(partial);
+    const auto pool = BlockPool::create(chunk, 1);
+    Block block = pool->try_take();
+    std::copy_n(forged.begin(), chunk, block.room().begin());
+    block.set_filled(chunk);
+    node.disk.store->land(*store::ChunkLanding::first_hand(partial, 0, {}), 0, std::move(block), {}, [](auto) {});
+    partial.reset();
+    node.disk.store->park_partial(digest);
+
+    node.want(digest, blob.size());
+    bool lies = false;
+    SUBCASE("and is right then") {}
+    SUBCASE("the registry lies after all") { lies = true; }
+    for (int step = 0; step < 100 && !node.ended; ++step) {
+        if (node.origin.receiver != nullptr) (void)node.origin.send(lies ? forged : blob);
+        node.pass(10ms);
+    }
+    CHECK(node.origin.offsets == std::vector<std::uint64_t>{chunk, 0});
+    REQUIRE(node.ended);
+    CHECK(node.ended->has_value() == !lies);
+}
+
 TEST_CASE("a node has a share of a registry's rate as long as it fetches from there, and no longer") {
     Puller node;
     node.origin.rate = 50U << 20U;

@@ -57,6 +57,8 @@ TEST_CASE("when no member answers the registry is asked, however fast it is") {
     pull.without_source = 2s;
     pull.peers = {{NodeId{}, transfer::Said::no_answer, 0, true, 0, {}}};
     CHECK(slower_than_registry(pull, kMoment, 0));
+    pull.peers.push_back({NodeId{}, transfer::Said::busy, 7, false, 0, {}});  // when it still had something to give
+    CHECK(slower_than_registry(pull, kMoment, 0));
     pull.peers.push_back({NodeId{}, transfer::Said::busy, 0, true, 0, {}});  // a crowd begins
     CHECK_FALSE(slower_than_registry(pull, kMoment, 0));
 }
