@@ -1,0 +1,150 @@
+#include "node/downloads/first_hand_pull.h"
+
+#include <algorithm>
+
+#include "base/hash.h"
+#include "base/log.h"
+
+namespace fastreg::node {
+namespace {
+
+constexpr std::size_t kFetchesMax = 24;  // at once; the next ones wait for their turn
+constexpr Duration kTurn = 1s;
+constexpr Duration kMissingLives = 3s;  // who has just pushed it there waits no longer
+constexpr Duration kBesideAgain = 60s;  // a registry that refused what members have is asked again
+constexpr std::uint64_t kTellingBytes = 4 << 20;  // fewer say little of a registry's speed
+/// Of who has no byte yet: then its client is told to come again. While the others get on it waits longer.
+constexpr Duration kTurnMost = 30s;
+constexpr Duration kTurnLongest = 300s;
+
+}  // namespace
+
+void FirstHand::Pull::count_registry() {
+    if (!refused_) parts_.transfer.on_upstream_bytes(parts_.now(), digest_);
+}
+
+void FirstHand::Pull::has_moved() {
+    moved = parts_.now();
+    refused_ = false;
+}
+
+void FirstHand::Pull::begin() {
+    stop();
+    // Who has waited longer comes first.
+    const auto is_before = [this](const auto& other) {
+        return other.second->fetching() || (other.second->queued && other.second->since < since);
+    };
+    queued = static_cast<std::size_t>(std::ranges::count_if(owner_.pulls_, is_before)) >= kFetchesMax;
+    count_registry();
+    if (queued) {  // another node may have its turn now
+        granted = false;
+        give_back_lease();
+        wake = parts_.now() + kTurn;
+        const Instant patient = std::min(std::max(moved, owner_.came_) + kTurnMost, moved + kTurnLongest);
+        if (beside || parts_.now() < patient || partial->map().first_missing() > 0) return;
+        const std::string what = "too many blobs are being fetched from upstream; " + digest_.str() + " had no turn";
+        return owner_.events_.failed(digest_, {Errc::busy, 0, what + ", ask again"});
+    }
+    const ChunkIndex here = partial->map().first_missing();
+    if (rests()) return fetch_from(here);  // when that is over
+    // The links of what was here before are this node's own word, as far as the transfer core can know. It may not have
+    // heard yet of a chunk that landed as a fetch ended.
+    for (ChunkIndex i = 0; i < here; ++i) tell_chunk(i);
+    if (here < grid().count()) fetch_from(here);
+}
+
+void FirstHand::Pull::tell_chunk(ChunkIndex chunk) {
+    const ByteView link = grid().is_last(chunk) ? ByteView{} : partial->link_before(chunk + 1);
+    parts_.transfer.on_first_hand(
+        parts_.now(), digest_, chunk, Bytes(link.begin(), link.end()), parts_.transfer_out);
+}
+
+double FirstHand::Pull::speed() const {
+    return bytes_ < kTellingBytes || last_ <= first_ ? 0 : static_cast<double>(bytes_) / seconds_of(last_ - first_);
+}
+
+void FirstHand::Pull::on_chunk(ChunkIndex chunk) {
+    has_moved();
+    ++fetched_;
+    last_ = moved;
+    if (first_ == Instant::never()) {
+        first_ = moved;
+    } else {
+        bytes_ += grid().size_of(chunk);
+    }
+    owner_.came_ = moved;
+    tell_chunk(chunk);
+}
+
+bool FirstHand::Pull::has_second_hand() const {
+    if (partial && partial->map().set_count() > fetched_) return true;
+    const auto view = parts_.transfer.status(digest_);  // one that a member was faster with counts as fetched, too
+    return view && std::ranges::any_of(view->sources, [&](const auto& source) { return source.node != parts_.self; });
+}
+
+void FirstHand::Pull::on_not_stored(store::ChunkOutcome outcome, int os_errno) {
+    using store::ChunkOutcome;
+    if (outcome == ChunkOutcome::closed) {  // another partial takes its place, or has: opened() says when
+        if (partial && !partial->closed()) return begin();
+        partial = nullptr;
+        return;
+    }
+    if (outcome == ChunkOutcome::disk_full || outcome == ChunkOutcome::disk_error) {
+        const Errc code = outcome == ChunkOutcome::disk_full ? Errc::no_space : Errc::io;
+        const std::string what = "storing " + digest_.str() + " as it comes from upstream";
+        return owner_.events_.no_room(digest_, {code, os_errno, what});
+    }
+    if (!alone && has_second_hand()) {
+        log::warn("upstream.fetch_anew", {{"digest", digest_.brief()}, {"why", "it does not fit what members gave"}});
+        alone = true;
+        partial = nullptr;  // opened() brings an empty one
+        return parts_.transfer.start_anew_alone(parts_.now(), digest_, parts_.transfer_out);
+    }
+    // Which of its chunks are wrong nobody can say: the next pull begins anew.
+    if (beside) owner_.wrong_.put(digest_, true);
+    parts_.store.drop_partial(digest_, [](const Status&) {});
+    const std::string what = "what upstream sent of " + digest_.str() + " does not have this digest; ask again";
+    owner_.events_.failed(digest_, {Errc::corrupt, 0, what});
+}
+
+void FirstHand::Pull::go_apart() {
+    lease = digest_of(HashAlg::sha256, as_bytes(digest_.str() + " apart"));
+    terms = {.scope = terms.scope};
+    moved = parts_.now();
+}
+
+void FirstHand::Pull::give_back_lease(directory::Word word) {
+    if (terms.fence == 0) terms.holds = false;  // a deputy's: it goes by its holder alone
+    parts_.directory.give_back_lease(parts_.now(), lease, terms, word, parts_.directory_out);
+    terms.holds = false;
+    if (!is_apart() || word.told == wire::Told::nothing) return;
+    parts_.directory.give_back_lease(parts_.now(), digest_, {.scope = terms.scope}, word, parts_.directory_out);
+}
+
+void FirstHand::Pull::renew_for_the_last_time() {
+    terms.holds = terms.stalled = false;
+    parts_.directory.ask_lease(parts_.now(), owner_.next_ask_++, lease, terms, parts_.directory_out);
+}
+
+/// Whoever else waits for the lease would ask the same at once.
+void FirstHand::Pull::on_refused(const Error& error, Duration rest) {
+    directory::Word word;
+    if (error.code == Errc::not_found) word = {wire::Told::missing, kMissingLives};
+    if (rest > Duration{}) word = {wire::Told::not_now, rest};
+    give_back_lease(word);
+    refuse(error);
+}
+
+void FirstHand::Pull::refuse(const Error& error) {
+    granted = false;
+    refused_ = true;
+    if (beside) {
+        wake = parts_.now() + kBesideAgain;
+        return;
+    }
+    const auto view = parts_.transfer.status(digest_);
+    const bool nobody = !view || std::ranges::all_of(view->neighbours, [](const auto& n) { return n.second == 0; });
+    if (nobody) owner_.events_.failed(digest_, error);
+}
+
+}  // namespace fastreg::node

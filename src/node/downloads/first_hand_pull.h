@@ -1,0 +1,74 @@
+// One blob that FirstHand wants of a registry: its fetch, its turn, and what is known of its lease. Core thread; for
+// first_hand.cc alone, which decides who fetches.
+#pragma once
+
+#include <utility>
+
+#include "node/downloads/first_hand.h"
+
+namespace fastreg::node {
+
+/// One blob that this node wants and no member has whole.
+class FirstHand::Pull final : public OutsideFetch {
+  public:
+    Pull(FirstHand& owner, const Digest& digest, Origin::Place place)
+        : OutsideFetch(owner.parts_, digest, std::move(place)),
+          lease(digest),
+          terms{.scope = place_.scope()},
+          moved(owner.parts_.now()),
+          since(moved),
+          owner_(owner) {}
+
+    /// Begins, or goes on behind the chunks that are here.
+    void begin();
+    [[nodiscard]] bool hurries() const override { return true; }
+
+    /// Those whom the holder of the blob's lease gives nothing choose one of themselves, by a lease of another subject.
+    void go_apart();
+    [[nodiscard]] bool is_apart() const { return lease != digest_; }
+    Digest lease;            // its subject
+    directory::Terms terms;  // as they were asked for last, with the fence that was told then
+
+    bool granted = false;
+    bool queued = false;  // for its turn
+    bool passes = false;  // there is no room for it
+    bool beside = false;  // members have it, and are slow
+    bool alone = false;   // what members gave was forged, or the registry lies: all of it comes from there
+    NodeId fetcher;       // another node, by the last word of the directory
+    Instant moved;        // when a new chunk was last seen
+    const Instant since;  // who came first has its turn first, also when its fetch broke off
+    ChunkIndex seen = 0;  // chunks that were here when the wake was set
+    /// `fetcher` was silent, and the directory has yet to hear it.
+    bool accuses = false;
+    /// The registry counts as a source that may yet give something, unless it refused since the last chunk: then the
+    /// pull ends when no member gives more either.
+    void count_registry();
+    void has_moved();
+    /// Bytes a second of its registry, from the first chunk to the last; 0: too little came to tell.
+    [[nodiscard]] double speed() const;
+    [[nodiscard]] const std::string& site() const { return place_.site; }
+    void give_back_lease(directory::Word word = {});
+    /// Without `holds`: its owner expects no more renewals, and takes their end for no sign of a node that hangs.
+    void renew_for_the_last_time();
+    /// The registry gives nothing now, to whatever node. From another member it may still come: the transfer core knows
+    /// when nobody is left.
+    void refuse(const Error& error);
+
+  private:
+    void on_chunk(ChunkIndex chunk) override;
+    void on_not_stored(store::ChunkOutcome outcome, int os_errno) override;
+    void on_refused(const Error& error, Duration rest) override;
+    bool siblings_came(Instant after) override { return !beside && owner_.sibling_came(digest_) > after; }
+    void tell_chunk(ChunkIndex chunk);
+    /// Chunks are here that this pull has not taken from the registry.
+    [[nodiscard]] bool has_second_hand() const;
+
+    FirstHand& owner_;
+    bool refused_ = false;
+    ChunkIndex fetched_ = 0;  // chunks that it has taken from the registry
+    Instant first_ = Instant::never();  // chunk that the registry gave
+    Instant last_{};
+    std::uint64_t bytes_ = 0;  // behind the first
+};
+
+}  // namespace fastreg::node
