@@ -305,11 +305,8 @@ class Liar(Fault):
                 rig.run("curl", "-sSf", "-o", "/dev/null", work[number - 1][0].url, ns=node.ns)
 
     def retries(self):
-        """A node that finds that it was deceived cuts the bodies that it has begun with forged chunks. With a registry the
-        forger is the only one that has the blob, and until the true chain is whole a node may go back to the forged one."""
-        if "forge" not in self.kinds().values():
-            return 0
-        return 1 if 0 in self.nodes else 3
+        """A node that finds that it was deceived cuts the bodies that it has begun with forged chunks."""
+        return 1 if "forge" in self.kinds().values() else 0
 
     def verdicts(self):
         """By kind, whether the others name it. Without those that had no chance to lie: the last chunk is one among hundreds."""
