@@ -307,7 +307,8 @@ void Seeder::on_served(Instant now, const NodeId& to, const Digest& digest, Chun
         close_offers(seed, to, chunk, false);
         return pump(now, digest, seed, out);
     }
-    seed.given.set(chunk);
+    // Who is no leech may not keep it, as in a trial: then it has still to be offered.
+    if (seed.leeches.contains(to)) seed.given.set(chunk);
     // The kernel has it, and may send it much later: the offer is over when the node says that it has the chunk.
     for (OpenOffer& offer : seed.open) {
         if (offer.to != to || offer.chunk != chunk || offer.served) continue;

@@ -101,6 +101,20 @@ TEST_CASE("a forged chain is found out within a few chunks, and none of those is
     }
 }
 
+TEST_CASE("the source offers a chunk that it has sent for a trial") {
+    // A trial is not kept. Readers waited for that chunk until the source had given all others, up to 1.9 of the bound.
+    for (const std::uint64_t seed : {1U, 37U, 42U, 57U}) {
+        CAPTURE(seed);
+        SwarmSim sim(small(17, 256, seed));
+        sim.make_complete(1);
+        sim.fault(1).forged_chain = true;
+        sim.fault(1).forged_to = 3;
+        for (std::size_t n = 2; n <= 17; ++n) sim.add_reader(n);
+        sim.run(60s);
+        CHECK(report(sim, "forged up to chunk 3").max <= 1.2);
+    }
+}
+
 TEST_CASE("the source offers the chunks that deceived nodes said they had") {
     // It took them for given. Each then came only when the readers had waited for it, and all asked the source.
     SwarmSim sim(small(100, 256));
