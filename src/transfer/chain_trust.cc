@@ -64,7 +64,7 @@ void ChainTrust::append_own(ByteView end_link) {
 }
 
 void ChainTrust::on_links(const NodeId& giver, bool authority, std::size_t offset, ByteView links) {
-    if (whole() || !may_give(giver, authority)) return;
+    if (own() || !may_give(giver, authority)) return;
     auto claim = std::ranges::find(claims_, giver, &Claim::giver);
     if (claim == claims_.end()) {
         if (claims_.size() >= kClaimsMax) {
@@ -83,8 +83,13 @@ void ChainTrust::on_links(const NodeId& giver, bool authority, std::size_t offse
     if (offset != claim->links.size() || links.size() % link_ != 0) return;
     if (offset + links.size() > whole_size_) return;
     claim->links.insert(claim->links.end(), links.begin(), links.end());
-    if (refuted(*claim)) claims_.erase(claim);
+    if (refuted(*claim) || (whole() && claim->links == adopted_)) claims_.erase(claim);
     adopt();
+}
+
+void ChainTrust::on_withdrawn(const NodeId& giver) {
+    std::erase_if(claims_, [&](const Claim& claim) { return claim.giver == giver; });
+    if (const auto gave = givers_.find(giver); gave != givers_.end()) gave->second = false;
 }
 
 std::size_t ChainTrust::known_from(const NodeId& giver, bool authority) const {
@@ -131,6 +136,7 @@ void ChainTrust::refute(ChunkIndex chunk, const NodeId& winner) {
     // Only the two together are known to be false: liars may have made up the end behind a true start.
     const ByteView both = links().subspan(offset_of(chunk - 1), link_ + end_of(chunk).size());
     refuted_.emplace_back(offset_of(chunk - 1), Bytes(both.begin(), both.end()));
+    left_.reset();
     std::erase_if(claims_, [&](const Claim& claim) { return refuted(claim); });
     caught_.erase(winner);
     winner_ = winner;
@@ -138,9 +144,10 @@ void ChainTrust::refute(ChunkIndex chunk, const NodeId& winner) {
 }
 
 bool ChainTrust::refuted(const Claim& claim) const {
-    return std::ranges::any_of(refuted_, [&](const auto& one) {
+    const auto has = [&](const LinksAt& one) {
         return claim.links.size() > one.first && starts_with(ByteView(claim.links).subspan(one.first), one.second);
-    });
+    };
+    return std::ranges::any_of(refuted_, has) || (left_ && has(*left_));
 }
 
 void ChainTrust::drop(const std::map<NodeId, bool>& caught) {
@@ -161,16 +168,32 @@ bool ChainTrust::may_give(const NodeId& giver, bool authority) const {
     return hears_ && (caught == caught_.end() || (authority && !caught->second));
 }
 
-bool ChainTrust::contradicted(bool by_authority) const {
-    if (whole()) return false;
-    return std::ranges::any_of(claims_, [&](const Claim& claim) {
-        const std::size_t both = std::min(claim.links.size(), adopted_.size());
-        return (claim.authority || !by_authority) &&
-               !starts_with(claim.links, ByteView(adopted_).first(both));
-    });
+bool ChainTrust::differs(const Claim& claim) const {
+    return !starts_with(claim.links, links().first(std::min(claim.links.size(), adopted_.size())));
+}
+
+ChainTrust::Objection ChainTrust::objection() const {
+    Objection found = Objection::none;
+    for (const Claim& claim : claims_) {
+        if (!differs(claim)) continue;
+        if (claim.authority) return Objection::authority;
+        found = found == Objection::none ? Objection::one_voice : Objection::two_voices;
+    }
+    return found;
+}
+
+bool ChainTrust::objects(const NodeId& giver) const {
+    const auto claim = std::ranges::find(claims_, giver, &Claim::giver);
+    return claim != claims_.end() && differs(*claim);
 }
 
 void ChainTrust::set_aside() {
+    const auto other = std::ranges::find_if(claims_, [&](const Claim& claim) { return differs(claim); });
+    if (whole() && other != claims_.end()) {
+        const std::size_t at = common_prefix(other->links, adopted_, 0) / link_ * link_;
+        const ByteView link = links().subspan(at, link_);
+        left_.emplace(at, Bytes(link.begin(), link.end()));
+    }
     std::erase_if(claims_, [&](const Claim& claim) { return starts_with(claim.links, adopted_); });
     winner_.reset();
     givers_.clear();
@@ -196,6 +219,7 @@ bool ChainTrust::same_links(ByteView old_links, ChunkIndex chunk) const {
 }
 
 void ChainTrust::adopt() {
+    if (whole()) return;
     for (bool grew = true; grew && !whole();) {
         grew = false;
         for (const Claim& a : claims_) {

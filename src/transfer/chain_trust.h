@@ -30,6 +30,8 @@ class ChainTrust {
     /// Links of a claim from byte `offset` on; ignored unless they continue what this giver said, or
     /// the giver may not give. `authority`: adopted without a second voice.
     void on_links(const NodeId& giver, bool authority, std::size_t offset, ByteView links);
+    /// The giver has withdrawn chunks: it vouches for nothing that it said, and is heard from the start again.
+    void on_withdrawn(const NodeId& giver);
     /// The byte from which this giver is to be asked on: the first, when it has become an authority since it spoke.
     [[nodiscard]] std::size_t known_from(const NodeId& giver, bool authority) const;
     /// Not one that was caught; but who only passed links on may have been deceived, and is heard once it vouches.
@@ -41,6 +43,7 @@ class ChainTrust {
     [[nodiscard]] bool usable(ChunkIndex chunk) const { return chunk < usable_end(); }
     [[nodiscard]] bool whole() const { return adopted_.size() == whole_size_; }
     [[nodiscard]] bool own() const { return own_size_ == whole_size_; }
+    [[nodiscard]] std::size_t whole_size() const { return whole_size_; }
     [[nodiscard]] std::size_t own_size() const { return own_size_; }
     /// Adopted links, from S_1 on.
     [[nodiscard]] ByteView links() const { return adopted_; }
@@ -66,10 +69,14 @@ class ChainTrust {
     [[nodiscard]] const std::map<NodeId, bool>& givers() const { return givers_; }
     /// Gives up the adopted chain. For those `caught` see may_give(); another claim may be adopted.
     void drop(const std::map<NodeId, bool>& caught);
-    /// A claim differs from the adopted links, which are not whole.
-    [[nodiscard]] bool contradicted(bool by_authority) const;
-    /// Prefers the claims that contradict the adopted links; nobody is caught.
+    /// Whose claims differ from the adopted links.
+    enum class Objection { none, one_voice, two_voices, authority };
+    [[nodiscard]] Objection objection() const;
+    [[nodiscard]] bool objects(const NodeId& giver) const;
+    /// Prefers the claims that contradict the adopted links; nobody is caught. A whole chain is not heard again until
+    /// hear_again(): many may still go by it.
     void set_aside();
+    void hear_again() { left_.reset(); }
     /// Forgets all links, own ones too, and hears no claim any more.
     void hear_nobody();
     /// Grows when adopted links are given up.
@@ -83,11 +90,13 @@ class ChainTrust {
         bool authority = false;
         Bytes links;
     };
+    using LinksAt = std::pair<std::size_t, Bytes>;  // by their offset
     static constexpr std::size_t kClaimsMax = 4;
     static constexpr std::size_t kRefutedMax = 16;
 
     void give_up(const std::map<NodeId, bool>& caught);
     [[nodiscard]] bool refuted(const Claim& claim) const;
+    [[nodiscard]] bool differs(const Claim& claim) const;
     void adopt();
     void append_own(ByteView end_link);
     void extend(ByteView links);
@@ -101,7 +110,8 @@ class ChainTrust {
     std::map<NodeId, bool> givers_;
     std::map<NodeId, bool> caught_;  // and whether as an authority
     std::vector<Claim> claims_;
-    std::vector<std::pair<std::size_t, Bytes>> refuted_;  // links, by their offset
+    std::vector<LinksAt> refuted_;
+    std::optional<LinksAt> left_;  // the first in which the chain that was set aside differs
     std::optional<NodeId> winner_;
     std::uint32_t generation_ = 0;
     bool hears_ = true;

@@ -225,6 +225,8 @@ class Download {
 
     // download_chain.cc
     void ask_for_chain(Instant now, Outbox& out);
+    void ask_who_withdrew(Instant now, Outbox& out);
+    [[nodiscard]] bool is_heard(Instant now, const NodeId& node, const Neighbour& neighbour) const;
     void ask_chain_of(Instant now, const NodeId& node, Neighbour& neighbour, Outbox& out);
     /// Before the chain is given up: what is here was verified by them.
     void remember_links();
@@ -232,6 +234,8 @@ class Download {
     void absolve_suspects();
     [[nodiscard]] bool waits_for_its_turn(Instant now) const;
     [[nodiscard]] bool chain_in_doubt(Instant now) const;
+    [[nodiscard]] bool chain_leads_nowhere(Instant now) const;
+    [[nodiscard]] Instant stood_since() const;
     void reconsider_chain(Instant now, Outbox& out);
     void set_chain_aside(Instant now, Outbox& out);
     void settle_limbo(Outbox& out);

@@ -12,6 +12,7 @@ namespace {
 constexpr Duration kChainRetryFirst = 5ms;  // of one that has no links yet
 constexpr Duration kChainRetryMax = 500ms;
 constexpr Duration kChainStall = 2s;        // without a chunk, under links that others contradict
+constexpr Duration kChainLeft = 6s;         // without a chunk, until one that was set aside is heard again
 constexpr Duration kChunkWithin = 30s;      // longer, a chunk on its way says nothing for the links
 
 }  // namespace
@@ -35,10 +36,12 @@ void Download::on_chain_page(Instant now, const NodeId& from, const wire::ChainP
     context_.peer(from).on_round_trip(now - neighbour->chain_asked);
     neighbour->chain_asked = Instant::never();
     const std::size_t known = trust_.known_from(from, neighbour->authority());
-    if (message.size == *size_ && !message.links.empty()) {
+    const bool wanted = !trust_.whole() || neighbour->withdrew;
+    if (wanted && message.size == *size_ && !message.links.empty()) {
         trust_.on_links(from, neighbour->authority(), message.offset, message.links);
     }
-    if (!trust_.whole() && trust_.known_from(from, neighbour->authority()) <= known) {
+    if (message.offset + message.links.size() == trust_.whole_size()) neighbour->withdrew = false;
+    if ((!trust_.whole() || neighbour->withdrew) && trust_.known_from(from, neighbour->authority()) <= known) {
         neighbour->chain_backoff = neighbour->chain_backoff.count() == 0
                                        ? kChainRetryFirst
                                        : std::min(neighbour->chain_backoff * 2, kChainRetryMax);
@@ -53,18 +56,17 @@ void Download::on_chain_page(Instant now, const NodeId& from, const wire::ChainP
 }
 
 void Download::ask_for_chain(Instant now, Outbox& out) {
-    if (!size_ || over_ || trust_.whole()) return;
+    if (!size_ || over_) return;
+    if (trust_.whole()) return ask_who_withdrew(now, out);
     std::size_t asked_authorities = 0;
     std::size_t asked_others = 0;
     bool authority_is_late = false;
     std::vector<NodeId> authorities;
     std::vector<NodeId> others;
-    const std::size_t whole = std::size_t{grid_.count() - 1} * link_size(digest_.alg);
     // More voices than are kept would push each other out, and be asked from the start again, for ever.
     const bool hears_more = trust_.has_room() || now >= stored_at_ + kChainStall;
     for (const auto& [node, neighbour] : swarm_.all()) {
-        if (!neighbour.answered || !trust_.may_give(node, neighbour.authority())) continue;
-        if (const Peer* peer = context_.find_peer(node); peer && peer->named > 0 && peer->quarantined(now)) continue;
+        if (!is_heard(now, node, neighbour) || (neighbour.authority() && trust_.objects(node))) continue;
         if (now < chain_aside_at_ + kChainStall && doubted_givers_.contains(node)) continue;  // others first
         if (neighbour.authority() && neighbour.owes_links(now, kChainWithin)) authority_is_late = true;
         if (neighbour.chain_asked != Instant::never() && now < neighbour.chain_asked + kChainWithin) {
@@ -72,7 +74,7 @@ void Download::ask_for_chain(Instant now, Outbox& out) {
             continue;
         }
         const std::size_t known = trust_.known_from(node, neighbour.authority());
-        if (now < neighbour.chain_retry || known >= whole) continue;
+        if (now < neighbour.chain_retry || known >= trust_.whole_size()) continue;
         if (known == 0 && !hears_more && !neighbour.authority()) continue;
         const ChunkIndex beyond = neighbour.has.first_set(trust_.usable_end());
         const bool wanted = beyond < grid_.count() || limbo_.set_count() != 0 || complete();
@@ -93,6 +95,28 @@ void Download::ask_for_chain(Instant now, Outbox& out) {
         ask_one(others);
         ++asked_others;
     }
+}
+
+/// A whole chain of which nobody has the missing chunks may be forged. Who has found that out has withdrawn its chunks.
+void Download::ask_who_withdrew(Instant now, Outbox& out) {
+    if (source_in_sight_ || trust_.givers().empty()) return;
+    const auto is_asked = [&](const auto& one) {
+        return one.second.chain_asked != Instant::never() && now < one.second.chain_asked + kChainWithin;
+    };
+    auto room = 2 - std::ranges::count_if(swarm_.all(), is_asked);
+    for (const auto& one : swarm_.all()) {
+        const auto& [node, neighbour] = one;
+        if (!neighbour.withdrew || !is_heard(now, node, neighbour)) continue;
+        if (is_asked(one) || now < neighbour.chain_retry || trust_.objects(node)) continue;
+        const bool has_place = trust_.has_room() || trust_.known_from(node, false) > 0;
+        if (neighbour.authority() || (has_place && room-- > 0)) ask_chain_of(now, node, *swarm_.find(node), out);
+    }
+}
+
+bool Download::is_heard(Instant now, const NodeId& node, const Neighbour& neighbour) const {
+    const Peer* peer = context_.find_peer(node);
+    if (peer != nullptr && peer->named > 0 && peer->quarantined(now)) return false;
+    return neighbour.answered && trust_.may_give(node, neighbour.authority());
 }
 
 void Download::ask_chain_of(Instant now, const NodeId& node, Neighbour& neighbour, Outbox& out) {
@@ -119,17 +143,31 @@ bool Download::chain_in_doubt(Instant now) const {
 }
 
 void Download::reconsider_chain(Instant now, Outbox& out) {
+    if (now >= stood_since() + kChainLeft) trust_.hear_again();
     if (chain_in_doubt(now)) {
         doubted_givers_.clear();
         for (const auto& [giver, authority] : trust_.givers()) doubted_givers_.insert(giver);
         return set_chain_aside(now, out);
     }
-    // Links that end early and that others contradict lead nowhere: hear the others.
-    const bool relayed = std::ranges::none_of(
-        trust_.givers(), [](const auto& giver) { return giver.second; });
-    const bool stalled = now >= stored_at_ + kChainStall;
-    if (trust_.givers().empty() || (!relayed && !stalled) || !trust_.contradicted(relayed && !stalled)) return;
-    set_chain_aside(now, out);
+    if (chain_leads_nowhere(now)) set_chain_aside(now, out);
+}
+
+/// Others contradict the links, and nothing comes by them. While chunks come a mere word is too little, whoever gives
+/// it: clients have been sent them, and would have their bodies cut (docs/decisions/0034).
+bool Download::chain_leads_nowhere(Instant now) const {
+    using Objection = ChainTrust::Objection;
+    const Objection objection = trust_.objection();
+    if (trust_.givers().empty() || objection == Objection::none) return false;
+    if (trust_.whole()) return !source_in_sight_ && objection != Objection::one_voice;
+    const bool relayed = std::ranges::none_of(trust_.givers(), [](const auto& giver) { return giver.second; });
+    const bool outranked = relayed && objection == Objection::authority;
+    if (outranked && have_.set_count() == 0 && requests_.all().empty()) return true;
+    return now >= stood_since() + (outranked ? kChainWithin : kChainStall);
+}
+
+/// Since when no chunk has come: of any blob, as long as that may explain a pause of this one.
+Instant Download::stood_since() const {
+    return std::clamp(context_.any_chunk_stored_at, stored_at_, stored_at_ + kChunkWithin);
 }
 
 void Download::set_chain_aside(Instant now, Outbox& out) {
@@ -187,7 +225,10 @@ void Download::settle_limbo(Outbox& out) {
     if (limbo_.set_count() == 0) return finish_if_complete(out);  // the links may be all that was missing
     std::vector<ChunkIndex> lost;
     const ChunkIndex had = have_.set_count();
-    for (ChunkIndex i = limbo_.first_set(); i < trust_.usable_end(); i = limbo_.first_set(i + 1)) {
+    // Behind links that have parted all goes at once. The store copies what stays each time that some chunks go.
+    const ChunkIndex known = trust_.usable_end();
+    const bool parted = known > 0 && !trust_.same_links(limbo_links_, known - 1);
+    for (ChunkIndex i = limbo_.first_set(); i < (parted ? grid_.count() : known); i = limbo_.first_set(i + 1)) {
         limbo_.clear(i);
         const bool gone = window_ > 0 && limbo_passed_.clear(i);
         if (trust_.same_links(limbo_links_, i)) {

@@ -83,7 +83,10 @@ void Download::on_map(Instant now, const NodeId& from, const wire::Map& message,
     if (!message.offering) neighbour->offered.clear();
     if (message.offering && !takes_offers(*neighbour)) decline_offers(from, *neighbour, out);
     picker_.on_map(neighbour->has);
-    if (lost_some) cancel_withdrawn(from, neighbour->has, out);
+    if (!lost_some) return;
+    cancel_withdrawn(from, neighbour->has, out);
+    neighbour->withdrew = true;
+    trust_.on_withdrawn(from);
 }
 
 void Download::on_have(Instant now, const NodeId& from, const wire::Have& message, Outbox& out) {

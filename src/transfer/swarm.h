@@ -32,6 +32,7 @@ struct Neighbour {
     Instant links_owed_since = Instant::never();  // the first question since it last gave a new link
     Instant chain_retry{};
     Duration chain_backoff{};
+    bool withdrew = false;  // chunks, and may go by other links since
 
     [[nodiscard]] bool authority() const { return complete || first_hand; }
     [[nodiscard]] bool owes_links(Instant now, Duration for_as_long) const {

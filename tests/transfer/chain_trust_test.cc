@@ -125,10 +125,10 @@ TEST_CASE("an authority that contradicts what two relays agreed on is heard inst
     trust.on_links(giver(1), false, 0, part(links_of(2), 0, 4));
     trust.on_links(giver(2), false, 0, part(links_of(2), 0, 4));
     CHECK(trust.usable_end() == 4);
-    CHECK_FALSE(trust.contradicted(false));
+    CHECK(trust.objection() == ChainTrust::Objection::none);
     trust.on_links(giver(3), true, 0, links_of());
     CHECK(trust.usable_end() == 4);
-    CHECK(trust.contradicted(true));
+    CHECK(trust.objection() == ChainTrust::Objection::authority);
     trust.set_aside();
     CHECK(trust.whole());
     CHECK(std::ranges::equal(trust.links(), links_of()));
@@ -155,7 +155,7 @@ TEST_CASE("many voices take no more room than a few") {
     ChainTrust trust(HashAlg::sha256, kGrid);
     for (unsigned n = 10; n < 18; ++n) trust.on_links(giver(n), false, 0, links_of(n - 9));
     trust.on_links(giver(50), true, 0, links_of());
-    if (trust.contradicted(true)) trust.set_aside();
+    if (trust.objection() == ChainTrust::Objection::authority) trust.set_aside();
     CHECK(trust.whole());
     CHECK(std::ranges::equal(trust.links(), links_of()));
 }

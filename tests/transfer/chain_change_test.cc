@@ -1,0 +1,118 @@
+// When a download leaves its chain for another one without a proof, and when it does not (docs/decisions/0034).
+#include "core_rig.h"
+
+using namespace fastreg;
+using namespace fastreg::transfer;
+
+namespace {
+
+struct TwoChains : CoreRig {
+    TwoChains() : truth(chain.bytes().begin(), chain.bytes().end()), forged(truth) {
+        for (std::byte& byte : forged) byte ^= std::byte{0x55};
+        start(false);
+    }
+    /// That node has the first chunks, and no other.
+    void has(unsigned n, ChunkIndex count, bool first_hand = false) {
+        wire::Map map{digest, grid.blob_size(), false, false, first_hand, ChunkMap(16), {}};
+        for (ChunkIndex i = 0; i < count; ++i) map.chunks.set(i);
+        core.on_holders(now, digest, {}, {{node(n), false}}, out);
+        core.on_message(now, node(n), map, out);
+    }
+    /// Nodes 1 and 2 pass on so many chunks, which all come.
+    void passed_on(ChunkIndex count, const Bytes& links) {
+        for (const unsigned n : {1U, 2U}) has(n, count);
+        for (const unsigned n : {1U, 2U}) answer_chain(n, first(count, links));
+        finish();
+        std::erase_if(out, [](const Action& action) { return std::holds_alternative<FetchChunk>(action); });
+        REQUIRE(all<Have>().size() == count);
+    }
+    static ByteView first(ChunkIndex count, const Bytes& links) { return ByteView(links).first(count * 32); }
+    [[nodiscard]] bool goes_by(const Bytes& links) const {
+        return !core.links(digest).empty() && core.links(digest)[0] == links[0];
+    }
+
+    Bytes truth;
+    Bytes forged;
+};
+
+}  // namespace
+
+TEST_CASE_FIXTURE(TwoChains, "a whole chain of which nobody has the last chunk is left for that of who began anew") {
+    // All stood still until that node had fetched the whole blob.
+    passed_on(15, forged);
+    out.clear();
+    has(3, 15);
+    wait(600ms);
+    CHECK(sent<wire::ChainRequest>().empty());
+    has(3, 0, true);
+    wait(100ms);
+    answer_chain(3, first(2, truth));
+    CHECK(goes_by(truth));
+    CHECK(all<Blame>().empty());
+    // At once: for each Unverify the store copies what stays.
+    REQUIRE(all<Unverify>().size() == 1);
+    CHECK(all<Unverify>()[0].chunks.size() == 15);
+
+    // The forger itself, of which this node knows no harm. Nodes went back to it, and cut their bodies a second time.
+    core.on_link_down(now, node(3), out);
+    const auto asks_for = [&](Duration span) {
+        for (const Instant end = now + span; now < end && goes_by(truth); wait(100ms)) {
+            source(4);
+            for (const FetchChunk& fetch : all<FetchChunk>()) {
+                core.on_message(now, node(4), wire::Busy{fetch.request, digest, {}}, out);
+            }
+            answer_chain(4, forged);
+        }
+    };
+    asks_for(5s);
+    CHECK(goes_by(truth));
+    asks_for(3s);  // it may have been the true one after all
+    CHECK(goes_by(forged));
+}
+
+TEST_CASE_FIXTURE(TwoChains, "a whole chain is kept against a word while somebody has the chunks that are missing") {
+    passed_on(15, truth);
+    has(3, 15);
+    has(3, 0, true);
+    SUBCASE("one has the last chunk") {
+        wait(600ms);
+        has(1, 16);
+        wait(300ms);
+        answer_chain(3, first(2, forged));
+    }
+    SUBCASE("and without that against one that only passes links on") {
+        has(3, 0);
+        wait(600ms);
+        answer_chain(3, first(2, forged));
+        wait(3s);
+    }
+    CHECK(goes_by(truth));
+    CHECK(all<Unverify>().empty());
+}
+
+TEST_CASE_FIXTURE(TwoChains, "who says that it fetches first hand takes no chain away by which chunks come") {
+    // A forger said so of ten blobs, and each client had its bodies cut for several.
+    passed_on(4, truth);
+    has(3, 8, true);
+    answer_chain(3, first(8, forged));
+    for (ChunkIndex count = 5; count < 12; ++count) {
+        wait(200ms);
+        passed_on(count, truth);
+    }
+    CHECK(goes_by(truth));
+    CHECK(all<Unverify>().empty());
+    wait(500ms);  // now none comes: the two may be the liars
+    CHECK(goes_by(forged));
+}
+
+TEST_CASE_FIXTURE(TwoChains, "a fetcher that has begun anew is not named for the links that it gave before") {
+    // It had gone on behind a forger's chunks.
+    has(3, 4, true);
+    answer_chain(3, first(4, forged));
+    has(3, 0, true);
+    out.clear();
+    has(3, 1, true);
+    arrive(all<FetchChunk>().at(0), ChunkOutcome::bad_link);
+    CHECK(all<Blame>().empty());
+    CHECK(core.quarantines(now).empty());
+}
