@@ -196,6 +196,36 @@ TEST_CASE_FIXTURE(LeaseStory, "a fetcher that is caught at a lie is not waited f
     CHECK(origin.offsets.size() == 1);
 }
 
+TEST_CASE_FIXTURE(LeaseStory, "the only whole copy counts for none once its node is caught at a lie") {
+    for (unsigned n = 1; n <= 9; ++n) meet(core, n);
+    const Digest held = in_shard_of_others(core, digest);
+    std::size_t leases_asked = 0;
+    const auto owners_answer = [&] {
+        for (int step = 0; step < 20; ++step) {
+            for (const auto& [to, frame] : std::exchange(net.sent, {})) {
+                const auto message = wire::decode_directory(frame);
+                if (!message) continue;
+                leases_asked += std::holds_alternative<wire::LeaseAsk>(*message) ? 1U : 0U;
+                const auto* look = std::get_if<wire::Lookup>(&*message);
+                if (look == nullptr) continue;
+                wire::LookupReply reply{look->request, held, false, blob.size(), {{peer(9), wire::HolderKind::cache}}};
+                core.on_frame(to, wire::Purpose::directory, wire::encode(reply));
+            }
+            pass(20ms);
+        }
+    };
+    want(held, blob.size());
+    owners_answer();
+    const ChunkIndex count = ChunkGrid(blob.size()).count();
+    core.on_transfer(peer(9), wire::Map{held, blob.size(), true, false, false, ChunkMap(count, true), {}});
+    core.on_transfer(peer(9), wire::ChainPage{held, blob.size(), 0, Bytes((count - 1) * 32)});
+    REQUIRE_FALSE(net.fetches.empty());
+    CHECK(leases_asked == 0);
+    core.on_fetch_end(peer(9), net.fetches.front(), {transfer::ChunkOutcome::bad_link});
+    owners_answer();
+    CHECK(leases_asked > 0);
+}
+
 TEST_CASE_FIXTURE(LeaseStory, "a fetcher that has it all tells the owners that it renews its lease no more") {
     want(digest, blob.size());
     for (unsigned n = 1; n <= 8; ++n) meet(core, n);
