@@ -359,6 +359,18 @@ class Mute(Liar):
     """One node takes requests for chunks that it has, and never answers."""
 
 
+class MuteFetcher(Mute):
+    """The mute one is the first to ask. So it fetches the blob from its registry for all, and renews its lease."""
+
+    def kinds(self):
+        return dict.fromkeys(self.lost, "mute")
+
+    def prepare(self, work):
+        super().prepare(work)
+        for number in self.lost:
+            rig.run("curl", "-sSf", "-r", "0-0", "-o", "/dev/null", work[number - 1][0].url, ns=self.nodes[number].ns)
+
+
 class Trickle(Liar):
     """One node sends a byte every 300 ms."""
 
@@ -391,6 +403,6 @@ def renew(node):
 
 
 ALL = {"kill": Kill, "stop": Stop, "cut": Cut, "slow": Slow, "full": Full, "wrong": Wrong, "liars": Liars}
-SINGLE_LIARS = {"mute": Mute, "trickle": Trickle, "withhold": Withhold, "forge": Forge}
+SINGLE_LIARS = {"mute": Mute, "trickle": Trickle, "withhold": Withhold, "forge": Forge, "fetcher-mute": MuteFetcher}
 # Where the source is a registry.
 OF_A_REGISTRY = {"fetcher": Fetcher, "fetcher-stop": StoppedFetcher, "fetcher-cut": CutFetcher}

@@ -94,6 +94,13 @@ def test_a_forger_is_the_only_one_that_has_a_blob_of_a_registry():
     check("named: forge" in said, said)
 
 
+def test_a_node_that_gives_no_chunk_has_the_lease_of_a_blob():
+    rig = start("--nodes", "6", "--rate", "50", "--size", "8", "--registry", "--fault", "fetcher-mute")
+    said = rig.communicate(timeout=180 * PATIENCE)[0]
+    equal(rig.returncode, 0, said)
+    check("named: mute" in said, said)
+
+
 def test_an_interrupted_run_leaves_nothing():
     for number in (signal.SIGINT, signal.SIGTERM):
         rig = in_the_middle_of_a_fan_out()
