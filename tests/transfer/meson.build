@@ -1,7 +1,8 @@
 test('transfer', executable(
   'transfer_test',
   'blame_test.cc',
-  'chain_change_test.cc', 'chain_trust_test.cc',
+  'chain_change_test.cc',
+  'chain_trust_test.cc',
   'collusion_test.cc',
   'dissent_test.cc',
   'download_test.cc',
