@@ -61,6 +61,7 @@ void ChainTrust::append_own(ByteView end_link) {
     if (own_size_ == adopted_.size()) own_size_ += link_;
     adopted_.insert(adopted_.end(), end_link.begin(), end_link.end());
     adopt();
+    forget_objections();
 }
 
 void ChainTrust::on_links(const NodeId& giver, bool authority, std::size_t offset, ByteView links) {
@@ -168,29 +169,34 @@ bool ChainTrust::may_give(const NodeId& giver, bool authority) const {
     return hears_ && (caught == caught_.end() || (authority && !caught->second));
 }
 
-bool ChainTrust::differs(const Claim& claim) const {
-    return !starts_with(claim.links, links().first(std::min(claim.links.size(), adopted_.size())));
+std::optional<ChainTrust::LinksAt> ChainTrust::parting(const Claim& claim) const {
+    const std::size_t at = common_prefix(claim.links, adopted_, 0) / link_ * link_;
+    if (at == std::min(claim.links.size(), adopted_.size())) return {};
+    const ByteView link = ByteView(claim.links).subspan(at, link_);
+    return LinksAt{at, Bytes(link.begin(), link.end())};
 }
 
-ChainTrust::Objection ChainTrust::objection() const {
-    Objection found = Objection::none;
+std::pair<ChainTrust::Objection, std::size_t> ChainTrust::strongest_objection() const {
+    std::pair strongest{Objection::none, std::size_t{0}};
+    std::vector<LinksAt> heard;
     for (const Claim& claim : claims_) {
-        if (!differs(claim)) continue;
-        if (claim.authority) return Objection::authority;
-        found = found == Objection::none ? Objection::one_voice : Objection::two_voices;
+        const auto parts = parting(claim);
+        if (!parts || parts->first < own_size_) continue;
+        const bool second = std::ranges::find(heard, *parts) != heard.end();
+        const Objection voices = second ? Objection::two_voices : Objection::one_voice;
+        strongest = std::max(strongest, {claim.authority ? Objection::authority : voices, parts->first});
+        heard.push_back(*parts);
     }
-    return found;
+    return strongest;
 }
 
 bool ChainTrust::objects(const NodeId& giver) const {
     const auto claim = std::ranges::find(claims_, giver, &Claim::giver);
-    return claim != claims_.end() && differs(*claim);
+    return claim != claims_.end() && parting(*claim);
 }
 
 void ChainTrust::set_aside() {
-    const auto other = std::ranges::find_if(claims_, [&](const Claim& claim) { return differs(claim); });
-    if (whole() && other != claims_.end()) {
-        const std::size_t at = common_prefix(other->links, adopted_, 0) / link_ * link_;
+    if (const auto [objection, at] = strongest_objection(); whole() && objection != Objection::none) {
         const ByteView link = links().subspan(at, link_);
         left_.emplace(at, Bytes(link.begin(), link.end()));
     }
@@ -244,7 +250,7 @@ void ChainTrust::adopt() {
             if (grew) break;
         }
     }
-    if (whole()) tidy();
+    forget_objections();
 }
 
 void ChainTrust::extend(ByteView links) {
@@ -252,7 +258,8 @@ void ChainTrust::extend(ByteView links) {
                     links.end());
 }
 
-void ChainTrust::tidy() {
+void ChainTrust::forget_objections() {
+    if (!whole()) return;
     claims_.clear();
     claims_.shrink_to_fit();
 }

@@ -69,10 +69,12 @@ class ChainTrust {
     [[nodiscard]] const std::map<NodeId, bool>& givers() const { return givers_; }
     /// Gives up the adopted chain. For those `caught` see may_give(); another claim may be adopted.
     void drop(const std::map<NodeId, bool>& caught);
-    /// Whose claims differ from the adopted links.
+    /// Whose claims differ from the adopted links, where these are not own. Two voices differ by the same link.
     enum class Objection { none, one_voice, two_voices, authority };
-    [[nodiscard]] Objection objection() const;
+    [[nodiscard]] Objection objection() const { return strongest_objection().first; }
     [[nodiscard]] bool objects(const NodeId& giver) const;
+    /// If the chain is whole.
+    void forget_objections();
     /// Prefers the claims that contradict the adopted links; nobody is caught. A whole chain is not heard again until
     /// hear_again(): many may still go by it.
     void set_aside();
@@ -96,11 +98,13 @@ class ChainTrust {
 
     void give_up(const std::map<NodeId, bool>& caught);
     [[nodiscard]] bool refuted(const Claim& claim) const;
-    [[nodiscard]] bool differs(const Claim& claim) const;
+    /// Its first link that is not the adopted one.
+    [[nodiscard]] std::optional<LinksAt> parting(const Claim& claim) const;
+    /// And the offset of that link.
+    [[nodiscard]] std::pair<Objection, std::size_t> strongest_objection() const;
     void adopt();
     void append_own(ByteView end_link);
     void extend(ByteView links);
-    void tidy();
 
     std::size_t link_ = 32;
     ChunkIndex count_ = 1;

@@ -36,11 +36,14 @@ void Download::on_chain_page(Instant now, const NodeId& from, const wire::ChainP
     context_.peer(from).on_round_trip(now - neighbour->chain_asked);
     neighbour->chain_asked = Instant::never();
     const std::size_t known = trust_.known_from(from, neighbour->authority());
-    const bool wanted = !trust_.whole() || neighbour->withdrew;
+    const std::size_t adopted = trust_.links().size();
+    const bool says_again = neighbour->withdrew;
+    const bool wanted = !trust_.whole() || says_again;
     if (wanted && message.size == *size_ && !message.links.empty()) {
         trust_.on_links(from, neighbour->authority(), message.offset, message.links);
     }
-    if (message.offset + message.links.size() == trust_.whole_size()) neighbour->withdrew = false;
+    const bool gave_all = message.offset + message.links.size() == trust_.whole_size();
+    if (gave_all && !trust_.objects(from)) neighbour->withdrew = false;
     if ((!trust_.whole() || neighbour->withdrew) && trust_.known_from(from, neighbour->authority()) <= known) {
         neighbour->chain_backoff = neighbour->chain_backoff.count() == 0
                                        ? kChainRetryFirst
@@ -50,7 +53,7 @@ void Download::on_chain_page(Instant now, const NodeId& from, const wire::ChainP
     }
     neighbour->chain_backoff = {};
     neighbour->links_owed_since = Instant::never();
-    alive_at_ = now;
+    if (!says_again || trust_.links().size() > adopted) alive_at_ = now;  // it could say them again for ever
     reconsider_chain(now, out);
     settle_limbo(out);
 }
@@ -97,19 +100,29 @@ void Download::ask_for_chain(Instant now, Outbox& out) {
     }
 }
 
-/// A whole chain of which nobody has the missing chunks may be forged. Who has found that out has withdrawn its chunks.
+/// The chain is whole and hearsay, nobody has the missing chunks, and no registry tells this node: it may be forged.
+bool Download::at_dead_end(Instant now) const {
+    return !trust_.givers().empty() && !first_hand() && !source_in_sight_ && now >= stored_at_ + kChainWithin;
+}
+
+/// Who has found a forgery out has withdrawn its chunks.
 void Download::ask_who_withdrew(Instant now, Outbox& out) {
-    if (source_in_sight_ || trust_.givers().empty()) return;
-    const auto is_asked = [&](const auto& one) {
-        return one.second.chain_asked != Instant::never() && now < one.second.chain_asked + kChainWithin;
-    };
-    auto room = 2 - std::ranges::count_if(swarm_.all(), is_asked);
-    for (const auto& one : swarm_.all()) {
-        const auto& [node, neighbour] = one;
-        if (!neighbour.withdrew || !is_heard(now, node, neighbour)) continue;
-        if (is_asked(one) || now < neighbour.chain_retry || trust_.objects(node)) continue;
+    if (!at_dead_end(now)) return;
+    int room = 2;  // for those that only pass links on
+    std::vector<NodeId> nodes;
+    for (const auto& [node, neighbour] : swarm_.all()) {
+        if (!neighbour.withdrew || !is_heard(now, node, neighbour) || trust_.objects(node)) continue;
+        if (neighbour.chain_asked != Instant::never() && now < neighbour.chain_asked + kChainWithin) {
+            --room;
+        } else if (now >= neighbour.chain_retry) {
+            nodes.push_back(node);
+        }
+    }
+    context_.rng.shuffle(nodes);
+    for (const NodeId& node : nodes) {
+        Neighbour& neighbour = *swarm_.find(node);
         const bool has_place = trust_.has_room() || trust_.known_from(node, false) > 0;
-        if (neighbour.authority() || (has_place && room-- > 0)) ask_chain_of(now, node, *swarm_.find(node), out);
+        if (neighbour.authority() || (has_place && room-- > 0)) ask_chain_of(now, node, neighbour, out);
     }
 }
 
@@ -158,7 +171,7 @@ bool Download::chain_leads_nowhere(Instant now) const {
     using Objection = ChainTrust::Objection;
     const Objection objection = trust_.objection();
     if (trust_.givers().empty() || objection == Objection::none) return false;
-    if (trust_.whole()) return !source_in_sight_ && objection != Objection::one_voice;
+    if (trust_.whole()) return at_dead_end(now) && objection != Objection::one_voice;
     const bool relayed = std::ranges::none_of(trust_.givers(), [](const auto& giver) { return giver.second; });
     const bool outranked = relayed && objection == Objection::authority;
     if (outranked && have_.set_count() == 0 && requests_.all().empty()) return true;

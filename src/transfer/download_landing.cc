@@ -145,6 +145,7 @@ void Download::on_stored(Instant now, const NodeId& from, ChunkIndex chunk, Outb
     context_.standstill.on_bytes(now);
     if (!passed_.has(chunk)) alive_at_ = now;  // else it takes no reader further than one has been
     if (!have_.set(chunk)) return;
+    trust_.forget_objections();
     picker_.close(chunk);
     limbo_.clear(chunk);
     awaited_.erase(chunk);

@@ -75,6 +75,7 @@ void Download::on_map(Instant now, const NodeId& from, const wire::Map& message,
     if (neighbour->answered) picker_.on_map_gone(neighbour->has);
     neighbour->answered = true;
     neighbour->complete = message.complete;
+    neighbour->had_all |= message.complete;
     neighbour->offering = message.offering;
     neighbour->first_hand = message.first_hand;
     neighbour->has = message.complete ? ChunkMap(grid_.count(), true) : message.chunks;
@@ -85,6 +86,7 @@ void Download::on_map(Instant now, const NodeId& from, const wire::Map& message,
     picker_.on_map(neighbour->has);
     if (!lost_some) return;
     cancel_withdrawn(from, neighbour->has, out);
+    if (neighbour->had_all) return;
     neighbour->withdrew = true;
     trust_.on_withdrawn(from);
 }

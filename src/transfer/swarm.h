@@ -33,6 +33,7 @@ struct Neighbour {
     Instant chain_retry{};
     Duration chain_backoff{};
     bool withdrew = false;  // chunks, and may go by other links since
+    bool had_all = false;   // by its word: then it has no excuse for its links
 
     [[nodiscard]] bool authority() const { return complete || first_hand; }
     [[nodiscard]] bool owes_links(Instant now, Duration for_as_long) const {

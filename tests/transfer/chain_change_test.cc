@@ -90,6 +90,35 @@ TEST_CASE_FIXTURE(TwoChains, "a whole chain is kept against a word while somebod
     CHECK(all<Unverify>().empty());
 }
 
+TEST_CASE_FIXTURE(TwoChains, "a whole chain is not left in the first moments, when no source has been seen yet") {
+    source(1);
+    answer_chain(1, truth);
+    has(3, 1);
+    has(3, 0, true);
+    wait(100ms);
+    for (const auto& [to, request] : sent<wire::ChainRequest>()) CHECK(to == node(1));
+}
+
+TEST_CASE_FIXTURE(TwoChains, "two that contradict a whole chain, and each other, are one voice") {
+    passed_on(15, truth);
+    for (const unsigned n : {3U, 4U}) has(n, 15), has(n, 0);
+    wait(600ms);
+    answer_chain(3, first(2, forged));
+    bool agree = false;
+    SUBCASE("they differ") { forged[0] ^= std::byte{1}; }
+    SUBCASE("they agree") { agree = true; }
+    answer_chain(4, first(2, forged));
+    CHECK(goes_by(agree ? forged : truth));
+}
+
+TEST_CASE_FIXTURE(TwoChains, "who said that it had the whole blob is named for its links, whatever it withdraws") {
+    source(3);
+    answer_chain(3, forged);
+    has(3, 15);
+    arrive(all<FetchChunk>().at(0), ChunkOutcome::bad_link);
+    CHECK(all<Blame>().size() == 1);
+}
+
 TEST_CASE_FIXTURE(TwoChains, "who says that it fetches first hand takes no chain away by which chunks come") {
     // A forger said so of ten blobs, and each client had its bodies cut for several.
     passed_on(4, truth);
