@@ -13,8 +13,9 @@ namespace fastreg::cli {
 namespace {
 
 constexpr std::size_t kBarColumns = 24;
+constexpr std::size_t kSlowestShown = 3;
 
-/// "[########................] 12 of 16 nodes, 3.1 GiB of 4.0 GiB, 812.0 MiB/s, 1s left; slowest: node7".
+/// "[########................] 12 of 16 nodes, 3.1 GiB of 4.0 GiB, 812.0 MiB/s, 1s left; slowest: node7, node3".
 std::string coming_now(const Json& run) {
     const std::uint64_t all = number_at(run, {"bytes"});
     const std::uint64_t here = all - std::min(all, number_at(run, {"bytes_left"}));
@@ -32,7 +33,9 @@ std::string coming_now(const Json& run) {
     }
     const Json& slowest = at(run, {"slowest"});
     if (slowest.is_array() && !slowest.empty() && number_at(run, {"nodes", "all"}) > 1) {
-        text += "; slowest: " + text_at(slowest.front(), {"name"});
+        for (std::size_t i = 0; i < std::min(slowest.size(), kSlowestShown); ++i) {
+            text += (i == 0 ? "; slowest: " : ", ") + text_at(slowest[i], {"name"});
+        }
     }
     return text;
 }

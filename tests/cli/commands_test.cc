@@ -359,7 +359,8 @@ TEST_CASE("pull waits for all nodes, and is exit code 5 with a list of those tha
     const std::string head = R"({"id":77,"name":"team/app","digest":")" + kDigest + R"(","blobs":5,"size":1048576,)";
     const std::string going = head + R"("state":"running","nodes":{"all":3,"done":1,"failed":0,"running":2,"waiting":0},
         "bytes":3145728,"bytes_left":1048576,"bytes_per_second":524288,"left_s":2.0,"took_s":4.0,
-        "slowest":[{"node_id":"x","name":"web-3","bytes":1048576,"bytes_left":524288}],"failed":[]})";
+        "slowest":[{"node_id":"x","name":"web-3","bytes":1048576,"bytes_left":524288},
+                   {"node_id":"y","name":"web-1","bytes":1048576,"bytes_left":4096}],"failed":[]})";
     const std::string done = head + R"("state":"partly","nodes":{"all":3,"done":2,"failed":1,"running":0,"waiting":0},
         "bytes":2097152,"bytes_left":0,"bytes_per_second":0,"left_s":null,"took_s":6.5,"slowest":[],
         "failed":[{"node_id":"y","name":"web-2","why":"it left the mesh"}]})";
@@ -368,7 +369,7 @@ TEST_CASE("pull waits for all nodes, and is exit code 5 with a list of those tha
     const Ran ran = run_cli({"pull", "team/app:v1", "--nodes", "all", "--data-dir", fake.data_dir()}, 200, true);
     CHECK(ran.code() == 5);
     for (const char* part : {"[################........] 1 of 3 nodes, 2.0 MiB of 3.0 MiB, 512 KiB/s, 3s left",
-                             "slowest: web-3", "2 of 3 nodes, after 6.5 s", "web-2", "it left the mesh"}) {
+                             "slowest: web-3, web-1", "2 of 3 nodes, after 6.5 s", "web-2", "it left the mesh"}) {
         CAPTURE(part);
         CAPTURE(ran.err);
         CHECK(ran.says(part));
