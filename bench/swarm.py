@@ -246,6 +246,8 @@ def note_if_void(report, kind):
     """Of the runs whose share of the processors was added as "KIND: processors in use"."""
     if report.median(f"{kind}: processors in use") > BUSY:
         report.note(f"{kind}: void, the processors were busy for more than {BUSY:.0%} of the time")
+    elif void := sum(busy > BUSY for busy in report.runs(f"{kind}: processors in use")):
+        report.note(f"{kind}: {void} of its runs kept the processors busier than {BUSY:.0%}, and are in the figures all the same")
 
 
 def in_background(job):
