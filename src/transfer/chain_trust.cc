@@ -169,22 +169,22 @@ bool ChainTrust::may_give(const NodeId& giver, bool authority) const {
     return hears_ && (caught == caught_.end() || (authority && !caught->second));
 }
 
-std::optional<ChainTrust::LinksAt> ChainTrust::parting(const Claim& claim) const {
-    const std::size_t at = common_prefix(claim.links, adopted_, 0) / link_ * link_;
-    if (at == std::min(claim.links.size(), adopted_.size())) return {};
-    const ByteView link = ByteView(claim.links).subspan(at, link_);
+std::optional<ChainTrust::LinksAt> ChainTrust::parting(ByteView other) const {
+    const std::size_t at = common_prefix(other, adopted_, 0) / link_ * link_;
+    if (at == std::min(other.size(), adopted_.size())) return {};
+    const ByteView link = other.subspan(at, link_);
     return LinksAt{at, Bytes(link.begin(), link.end())};
 }
 
-std::pair<ChainTrust::Objection, std::size_t> ChainTrust::strongest_objection() const {
-    std::pair strongest{Objection::none, std::size_t{0}};
+ChainTrust::Objection ChainTrust::objection() const {
+    Objection strongest = Objection::none;
     std::vector<LinksAt> heard;
     for (const Claim& claim : claims_) {
-        const auto parts = parting(claim);
+        const auto parts = parting(claim.links);
         if (!parts || parts->first < own_size_) continue;
+        if (claim.authority) return Objection::authority;
         const bool second = std::ranges::find(heard, *parts) != heard.end();
-        const Objection voices = second ? Objection::two_voices : Objection::one_voice;
-        strongest = std::max(strongest, {claim.authority ? Objection::authority : voices, parts->first});
+        strongest = std::max(strongest, second ? Objection::two_voices : Objection::one_voice);
         heard.push_back(*parts);
     }
     return strongest;
@@ -192,14 +192,15 @@ std::pair<ChainTrust::Objection, std::size_t> ChainTrust::strongest_objection() 
 
 bool ChainTrust::objects(const NodeId& giver) const {
     const auto claim = std::ranges::find(claims_, giver, &Claim::giver);
-    return claim != claims_.end() && parting(*claim);
+    return claim != claims_.end() && parting(claim->links);
+}
+
+void ChainTrust::leave(ByteView old_links) {
+    left_ = parting(old_links);
+    std::erase_if(claims_, [&](const Claim& claim) { return refuted(claim); });
 }
 
 void ChainTrust::set_aside() {
-    if (const auto [objection, at] = strongest_objection(); whole() && objection != Objection::none) {
-        const ByteView link = links().subspan(at, link_);
-        left_.emplace(at, Bytes(link.begin(), link.end()));
-    }
     std::erase_if(claims_, [&](const Claim& claim) { return starts_with(claim.links, adopted_); });
     winner_.reset();
     givers_.clear();

@@ -71,13 +71,14 @@ class ChainTrust {
     void drop(const std::map<NodeId, bool>& caught);
     /// Whose claims differ from the adopted links, where these are not own. Two voices differ by the same link.
     enum class Objection { none, one_voice, two_voices, authority };
-    [[nodiscard]] Objection objection() const { return strongest_objection().first; }
+    [[nodiscard]] Objection objection() const;
     [[nodiscard]] bool objects(const NodeId& giver) const;
     /// If the chain is whole.
     void forget_objections();
-    /// Prefers the claims that contradict the adopted links; nobody is caught. A whole chain is not heard again until
-    /// hear_again(): many may still go by it.
+    /// Prefers the claims that contradict the adopted links; nobody is caught.
     void set_aside();
+    /// The chain that the adopted one has replaced is not heard until hear_again(): many may still go by it.
+    void leave(ByteView old_links);
     void hear_again() { left_.reset(); }
     /// Forgets all links, own ones too, and hears no claim any more.
     void hear_nobody();
@@ -99,9 +100,7 @@ class ChainTrust {
     void give_up(const std::map<NodeId, bool>& caught);
     [[nodiscard]] bool refuted(const Claim& claim) const;
     /// Its first link that is not the adopted one.
-    [[nodiscard]] std::optional<LinksAt> parting(const Claim& claim) const;
-    /// And the offset of that link.
-    [[nodiscard]] std::pair<Objection, std::size_t> strongest_objection() const;
+    [[nodiscard]] std::optional<LinksAt> parting(ByteView other) const;
     void adopt();
     void append_own(ByteView end_link);
     void extend(ByteView links);
@@ -115,7 +114,7 @@ class ChainTrust {
     std::map<NodeId, bool> caught_;  // and whether as an authority
     std::vector<Claim> claims_;
     std::vector<LinksAt> refuted_;
-    std::optional<LinksAt> left_;  // the first in which the chain that was set aside differs
+    std::optional<LinksAt> left_;  // the first in which the chain that was left differs
     std::optional<NodeId> winner_;
     std::uint32_t generation_ = 0;
     bool hears_ = true;

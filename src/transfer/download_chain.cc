@@ -12,7 +12,7 @@ namespace {
 constexpr Duration kChainRetryFirst = 5ms;  // of one that has no links yet
 constexpr Duration kChainRetryMax = 500ms;
 constexpr Duration kChainStall = 2s;        // without a chunk, under links that others contradict
-constexpr Duration kChainLeft = 6s;         // without a chunk, until one that was set aside is heard again
+constexpr Duration kChainLeft = 6s;         // without a chunk, until one that was left is heard again
 constexpr Duration kChunkWithin = 30s;      // longer, a chunk on its way says nothing for the links
 
 }  // namespace
@@ -53,6 +53,7 @@ void Download::on_chain_page(Instant now, const NodeId& from, const wire::ChainP
     }
     neighbour->chain_backoff = {};
     neighbour->links_owed_since = Instant::never();
+    if (adopted == 0 && !trust_.links().empty()) stored_at_ = now;  // a new chain has had no time yet
     if (!says_again || trust_.links().size() > adopted) alive_at_ = now;  // it could say them again for ever
     reconsider_chain(now, out);
     settle_limbo(out);
@@ -241,6 +242,7 @@ void Download::settle_limbo(Outbox& out) {
     // Behind links that have parted all goes at once. The store copies what stays each time that some chunks go.
     const ChunkIndex known = trust_.usable_end();
     const bool parted = known > 0 && !trust_.same_links(limbo_links_, known - 1);
+    if (parted && !trust_.whole() && limbo_links_.size() == trust_.whole_size()) trust_.leave(limbo_links_);
     for (ChunkIndex i = limbo_.first_set(); i < (parted ? grid_.count() : known); i = limbo_.first_set(i + 1)) {
         limbo_.clear(i);
         const bool gone = window_ > 0 && limbo_passed_.clear(i);

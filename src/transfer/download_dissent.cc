@@ -111,7 +111,9 @@ void Download::on_trial(Instant now, const NodeId& from, ChunkIndex chunk, bool 
     stored_at_ = now;
     chain_dropped(out);
     deciding_ = chunk;  // its deceived neighbours wait for it
-    if (givers.size() == 1 && givers.begin()->second) {  // of several it is not known who gave that link
+    // Of several it is not known who gave that link; and who still fetches may have gone on behind forged chunks.
+    const Neighbour* const giver = givers.size() == 1 ? swarm_.find(givers.begin()->first) : nullptr;
+    if (givers.size() == 1 && givers.begin()->second && (giver == nullptr || giver->had_all)) {
         blame(now, givers.begin()->first, "gave a chain that does not lead to the digest", out);
     }
     if (Neighbour* neighbour = swarm_.find(from)) ask_chain_of(now, from, *neighbour, out);

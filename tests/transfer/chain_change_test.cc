@@ -70,6 +70,22 @@ TEST_CASE_FIXTURE(TwoChains, "a whole chain of which nobody has the last chunk i
     CHECK(goes_by(forged));
 }
 
+TEST_CASE_FIXTURE(TwoChains, "who has caught the forger and taken another chain does not go back for the deceived") {
+    // The new chain counted as stalled from its first moment. At 28 nodes six clients had their bodies cut twice.
+    source(4);
+    answer_chain(4, forged);
+    for (std::size_t i = 0; all<FetchChunk>().at(i).chunk != 15; ++i) arrive(all<FetchChunk>()[i]);
+    arrive(all<FetchChunk>().back(), ChunkOutcome::bad_link);
+    wait(3s);
+    for (const unsigned n : {1U, 2U}) has(n, 15);
+    for (const unsigned n : {1U, 2U}) answer_chain(n, first(1, truth));
+    REQUIRE(goes_by(truth));
+    has(3, 15, true);
+    answer_chain(3, forged);
+    wait(1s);
+    CHECK(goes_by(truth));
+}
+
 TEST_CASE_FIXTURE(TwoChains, "a whole chain is kept against a word while somebody has the chunks that are missing") {
     passed_on(15, truth);
     has(3, 15);
