@@ -12,6 +12,7 @@ import rig
 import swarm
 
 PORT = 6881
+RETRIES = 4  # of the clients of a docker-registry: with 32 connections on its one link the source resets some
 
 
 def direct(mesh, path, digest, size):
@@ -19,7 +20,7 @@ def direct(mesh, path, digest, size):
     url = mesh.rig.docker_registry(mesh.hosts[0], mesh.address(0))
     rig.push(url, "bench/direct", path, digest, mesh.hosts[0])
     blob = swarm.Blob.of_file(url, "bench/direct", path, digest)
-    times, busy = mesh.pull_everywhere([[blob]] * mesh.count)
+    times, busy = mesh.pull_everywhere([[blob]] * mesh.count, retries=RETRIES)
     return [end for _, end in times], busy
 
 
@@ -30,7 +31,7 @@ def pull_through(mesh, path, digest, size):
     caches = [mesh.rig.docker_registry(host, mesh.address(number), mirror_of=url)
               for number, host in enumerate(mesh.hosts[1:], 1)]
     blob = swarm.Blob.of_file(url, "bench/cached", path, digest)
-    times, busy = mesh.pull_everywhere([[blob._replace(url=blob.url.replace(url, cache))] for cache in caches])
+    times, busy = mesh.pull_everywhere([[blob._replace(url=blob.url.replace(url, cache))] for cache in caches], retries=RETRIES)
     return [end for _, end in times], busy
 
 

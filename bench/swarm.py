@@ -129,15 +129,15 @@ class Swarm:
         source = link * self.source / self.mbit
         return max(size / source, size / link, self.count * size / (source + self.count * link))
 
-    def pull_everywhere(self, work, stagger=0.0, fault=None, links=None):
+    def pull_everywhere(self, work, stagger=0.0, fault=None, links=None, retries=0):
         """What host `number` is to fetch is `work[number - 1]`, a list of Blob: all at once, or one host every `stagger`
         seconds. Each host's (begin, end) in seconds since the first began, None for one that `fault` (faults.py) has
         lost, and the share of the processors in use. Every byte is compared. `links`: downlinks.Downlinks to fill, where
-        there is no fault."""
+        there is no fault; and `retries`: how often a client may then ask anew for a body that was cut."""
         if fault:
             fault.prepare(work)
         rig.recycle_pages(self.rig.fast, sum(blob.size for blobs in work for blob in blobs), lasting=True)
-        retries = fault.retries() if fault else 0
+        retries = fault.retries() if fault else retries
         clients = [readers.Reader(self.hosts[i + 1], blobs, i * stagger, retries) for i, blobs in enumerate(work)]
         busy = processors()
         reading = in_background(lambda: readers.read_all(clients))
