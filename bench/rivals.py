@@ -12,7 +12,7 @@ import rig
 import swarm
 
 PORT = 6881
-RETRIES = 4  # of the clients of a docker-registry: with 32 connections on its one link the source resets some
+RETRIES = 4  # of a cache's client: 16 caches have 32 connections on the source's one link, and it resets some
 
 
 def direct(mesh, path, digest, size):
@@ -20,7 +20,7 @@ def direct(mesh, path, digest, size):
     url = mesh.rig.docker_registry(mesh.hosts[0], mesh.address(0))
     rig.push(url, "bench/direct", path, digest, mesh.hosts[0])
     blob = swarm.Blob.of_file(url, "bench/direct", path, digest)
-    times, busy = mesh.pull_everywhere([[blob]] * mesh.count, retries=RETRIES)
+    times, busy = mesh.pull_everywhere([[blob]] * mesh.count)
     return [end for _, end in times], busy
 
 
