@@ -9,9 +9,8 @@ import time
 import urllib.parse
 
 import rig
+import stalls
 
-MOVES = 4096  # bytes of chunks in 50 ms
-CHAIN = 32 << 10  # bytes that come before the first chunk and look like one: the links of 1,024 chunks
 VERDICT = 4  # seconds: a request that is not answered for 2 s has its peer named, and a fan-out may be over by then
 QUARANTINE = 25  # seconds: a little less than a liar is avoided for the first time
 NO_CHUNK = 200  # bytes of each packet: more than an acknowledgement or a message has, of which a stalled node gets many
@@ -24,7 +23,7 @@ class Fault:
         self.mesh, self.after = mesh, after
         self.nodes = dict(enumerate(nodes, len(mesh.hosts) - len(nodes)))  # by the number of their host
         self.lost = self.chosen()  # whose clients are not waited for
-        self.stalls, self.first, self.retried = {}, 0.0, 0
+        self.stalls, self.retried = None, 0
 
     def chosen(self):
         """A quarter of the hosts, spread over all; never the source."""
@@ -104,45 +103,30 @@ class Fault:
         begin = self.began = time.monotonic()
         struck = False
         living = [number for number in range(1, len(clients) + 1) if number not in self.lost]
-        last = {number: (self.received(number), begin) for number in living}
-        first_chunk = {number: last[number][0] + CHAIN for number in living}
-        self.stalls = dict.fromkeys(living, 0.0)
-        ended = set()
-        while not all(clients[number - 1].over for number in living):
+
+        def received():
+            return {number: self.received(number) for number in living}
+        self.stalls, over = stalls.Stalls(begin, received()), set()
+        while not over.issuperset(living):
             time.sleep(0.05)
-            now = time.monotonic()
-            if not struck and now >= begin + self.after:
+            if not struck and time.monotonic() >= begin + self.after:
                 self.strike()
                 struck = True
                 living = [number for number in living if number not in self.lost]
-                # To strike takes a moment, in which nobody was looked at.
-                now = time.monotonic()
-                last = {number: (self.received(number), now if last[number][1] > begin else begin) for number in living}
+                self.stalls.resume(time.monotonic(), received())  # to strike takes a moment
                 continue
-            for number in living:
-                if number in ended:
-                    continue
-                got, moved = self.received(number), last[number][1]
-                over = clients[number - 1].over
-                if over:
-                    ended.add(number)
-                if over or (got - last[number][0] >= MOVES and got > first_chunk[number]):
-                    if moved > begin:
-                        self.stalls[number] = max(self.stalls[number], now - moved)
-                    else:  # the wait for the first byte is no stall, and is told by itself
-                        self.first = max(self.first, now - begin)
-                    moved = now
-                last[number] = (got, moved)
+            over = {number for number in living if clients[number - 1].over}
+            self.stalls.look(time.monotonic(), received(), {number: clients[number - 1].given for number in living}, over)
         if not struck:
             raise RuntimeError("the fan-out was over before the fault; strike earlier")
         self.retried = sum(clients[number - 1].retried for number in living)
         return self.lost
 
     def words(self):
-        worst = max(self.stalls.values())
+        worst, behind = max(self.stalls.longest.values()), max(self.stalls.behind.values())
         again = f"; {self.retried} asked again" if self.retried else ""
-        return (f"{type(self).__name__.lower()} {len(self.lost)}; all had begun after {self.first * 1000:.0f} ms; "
-                f"longest stall {worst * 1000:.0f} ms{again}  ")
+        return (f"{type(self).__name__.lower()} {len(self.lost)}; all had begun after {self.stalls.first * 1000:.0f} ms; "
+                f"longest stall {worst * 1000:.0f} ms, {behind * 1000:.0f} while another was ahead{again}  ")
 
 
 class Kill(Fault):

@@ -23,6 +23,10 @@ class Get:
         with rig.inside(ns):
             self.socket = socket.create_connection((self.url.hostname, self.url.port), 10)
 
+    @property
+    def true_bytes(self):
+        return (self.got or 0) if self.wrong is None else self.wrong
+
     def ask(self):
         self.socket.sendall(f"GET {self.url.path} HTTP/1.1\r\nHost: {self.url.netloc}\r\n\r\n".encode())
 
@@ -56,6 +60,7 @@ class Reader:
         self.ns, self.after, self.retries, self.retried = ns, after, retries, 0
         self.begin = self.end = self.error = None  # seconds from the start; why it did not get all
         self.given_up = False
+        self.given = {blob.digest: 0 for blob in blobs}  # true bytes, of the last try
 
     @property
     def over(self):
@@ -81,7 +86,9 @@ def read_all(readers, patience=900):
             for key, _ in selector.select(0.005):
                 reader, get = key.data
                 try:
-                    if not get.read(room):
+                    whole = get.read(room)
+                    reader.given[get.blob.digest] = get.true_bytes
+                    if not whole:
                         continue
                 except OSError as error:
                     if isinstance(error, ConnectionError) and reader.retried < reader.retries:

@@ -8,6 +8,8 @@ import subprocess
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../bench"))
+import stalls  # noqa: E402
 from harness import PATIENCE, check, equal, run_cases, until  # noqa: E402
 
 RIG = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../tools/mesh-rig")
@@ -76,6 +78,18 @@ def test_the_profile_accounts_for_the_time_of_each_node():
     equal(len(idle), 3, said)
     check(0.9 < (1 + more) * bound / (6 * 8 * 1.048576 / 20) < 1.5, f"its bytes are about the blob's: {said}")
     check(p50 * 2 / 3 <= 1 + more + sum(idle) <= last + 0.01, f"the parts are the nodes' mean time: {said}")
+
+
+def test_a_stall_is_told_apart_from_the_part_of_it_in_which_another_node_was_ahead():
+    seen = stalls.Stalls(0, {"a": 0, "b": 0})
+    # Both have a chunk after 1 s; a has the next one after 4 s, and b after 6.
+    for now, a, b in ((1, 1, 1), (2, 1, 1), (3, 1, 1), (4, 2, 1), (5, 2, 1), (6, 2, 2)):
+        received = {"a": a * stalls.CHUNK, "b": b * stalls.CHUNK}
+        given = {node: {"blob": size} for node, size in received.items()}
+        seen.look(now, received, given, {"a"} if now >= 4 else set())
+    equal(seen.first, 1, "until all had begun")
+    equal(seen.longest, {"a": 3, "b": 5}, "stalls")
+    equal(seen.behind, {"a": 0, "b": 2}, "while the other was ahead")
 
 
 def test_liars_among_many_blobs_are_named_and_all_others_finish():
