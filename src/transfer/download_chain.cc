@@ -14,6 +14,7 @@ constexpr Duration kChainRetryMax = 500ms;
 constexpr Duration kChainStall = 2s;        // without a chunk, under links that others contradict
 constexpr Duration kChainLeft = 6s;         // without a chunk, until one that was left is heard again
 constexpr Duration kChunkWithin = 30s;      // longer, a chunk on its way says nothing for the links
+constexpr std::size_t kManyLeft = 3;        // neighbours, and a third of all
 
 }  // namespace
 
@@ -53,7 +54,8 @@ void Download::on_chain_page(Instant now, const NodeId& from, const wire::ChainP
     }
     neighbour->chain_backoff = {};
     neighbour->links_owed_since = Instant::never();
-    if (adopted == 0 && !trust_.links().empty()) stored_at_ = now;  // a new chain has had no time yet
+    const bool as_before = trust_.whole() && std::ranges::equal(trust_.links(), limbo_links_);
+    if (adopted == 0 && !trust_.links().empty() && !as_before) stored_at_ = now;  // a new chain has had no time yet
     if (!says_again || trust_.links().size() > adopted) alive_at_ = now;  // it could say them again for ever
     reconsider_chain(now, out);
     settle_limbo(out);
@@ -101,9 +103,13 @@ void Download::ask_for_chain(Instant now, Outbox& out) {
     }
 }
 
-/// The chain is whole and hearsay, nobody has the missing chunks, and no registry tells this node: it may be forged.
+/// The chain is whole and hearsay, no chunk comes, and no registry tells this node. It may be forged if nobody has the
+/// missing chunks, or if many have left it: all others would queue at the forger, each for its own proof.
 bool Download::at_dead_end(Instant now) const {
-    return !trust_.givers().empty() && !first_hand() && !source_in_sight_ && now >= stored_at_ + kChainWithin;
+    if (trust_.givers().empty() || first_hand() || now < stored_at_ + kChainWithin) return false;
+    const auto withdrew = [](const auto& one) { return one.second.withdrew; };
+    const auto left = static_cast<std::size_t>(std::ranges::count_if(swarm_.all(), withdrew));
+    return !source_in_sight_ || left >= std::max(kManyLeft, (swarm_.all().size() + 2) / 3);
 }
 
 /// Who has found a forgery out has withdrawn its chunks.

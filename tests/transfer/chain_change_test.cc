@@ -106,6 +106,44 @@ TEST_CASE_FIXTURE(TwoChains, "a whole chain is kept against a word while somebod
     CHECK(all<Unverify>().empty());
 }
 
+TEST_CASE_FIXTURE(TwoChains, "a whole chain that many have left is left while its giver still has the last chunk") {
+    // Each of 28 nodes waited for its turn at the forger, the last one for 2 s in which others had true chunks.
+    passed_on(15, forged);
+    has(4, 16);
+    unsigned left = 0;
+    SUBCASE("three of seven") { left = 3; }
+    SUBCASE("two may be liars") { left = 2; }
+    for (const unsigned n : {5U, 6U, 7U, 8U}) has(n, 15);
+    for (unsigned n = 5; n < 5 + left; ++n) has(n, 0, n == 5);
+    for (int i = 0; i < 6; ++i) {
+        wait(100ms);
+        for (const FetchChunk& fetch : all<FetchChunk>()) {
+            core.on_message(now, node(4), wire::Busy{fetch.request, digest, {}}, out);
+        }
+    }
+    const auto of_fetcher = [](const auto& request) { return request.first == node(5); };
+    CHECK(std::ranges::any_of(sent<wire::ChainRequest>(), of_fetcher) == (left == 3));
+    if (left == 3) answer_chain(5, first(2, truth));
+    CHECK(goes_by(left == 3 ? truth : forged));
+}
+
+TEST_CASE_FIXTURE(TwoChains, "a whole chain that is taken again from the deceived gets no new time") {
+    // Who had just caught the forger was the last to follow the new fetcher.
+    source(4);
+    answer_chain(4, forged);
+    for (std::size_t i = 0; all<FetchChunk>().at(i).chunk != 15; ++i) arrive(all<FetchChunk>()[i]);
+    arrive(all<FetchChunk>().back(), ChunkOutcome::bad_link);
+    wait(600ms);
+    for (const unsigned n : {1U, 2U}) has(n, 15);
+    for (const unsigned n : {1U, 2U}) answer_chain(n, forged);
+    REQUIRE(goes_by(forged));
+    has(3, 15);
+    has(3, 0, true);
+    wait(100ms);
+    answer_chain(3, first(2, truth));
+    CHECK(goes_by(truth));
+}
+
 TEST_CASE_FIXTURE(TwoChains, "a whole chain is not left in the first moments, when no source has been seen yet") {
     source(1);
     answer_chain(1, truth);
