@@ -72,7 +72,8 @@ class Seeder {
     struct OpenOffer {
         NodeId to;
         ChunkIndex chunk = 0;
-        Instant since;
+        Instant opened;
+        Instant since;  // the same, or when it was served
         bool asked = false;
         bool served = false;
         bool ignored = false;  // for longer than a node takes to ask: it fills no place until that one does

@@ -199,7 +199,7 @@ std::optional<ChunkIndex> Seeder::next_chunk(Instant now, Seed& seed, const Leec
 
 void Seeder::open_offer(Instant now, Seed& seed, const NodeId& to, Leech& leech, ChunkIndex chunk, bool asked) {
     seed.given.set(chunk);
-    seed.open.push_back({to, chunk, now, asked, false});
+    seed.open.push_back({.to = to, .chunk = chunk, .opened = now, .since = now, .asked = asked});
     ++leech.open;
 }
 
@@ -270,7 +270,8 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const Digest& di
     if (!seed.offering || leech == seed.leeches.end() || leech->second.declined) return Asked::freely;
     // Without an open offer it waits for its turn; or for the registry, and what it was told of copies may be a lie.
     if (seed.open.empty()) return seed.in_line || now < spreads_until(seed) ? Asked::elsewhere : Asked::freely;
-    const Instant fresh = now - slow_after();
+    // With nothing else to send, a second copy costs nothing.
+    const Instant fresh = now - (line_.empty() ? kSlowMin : slow_after());
     bool under_way = false;
     bool stuck = false;  // at a slow node
     for (OpenOffer& offer : seed.open) {
@@ -325,9 +326,10 @@ void Seeder::on_arrived(Instant now, Seed& seed, const NodeId& at, ChunkIndex ch
     if (offer == seed.open.end()) return;
     if (offer->asked) {  // else it had the chunk already
         seed.watched.push_back({chunk, at, now});
-        // Offers are always open, so the time between two that end is what a chunk takes this node's uplink.
+        // While offers are open the time between two that end is what a chunk takes this node's uplink. Before this one
+        // it may have waited for a registry.
         if (pace_.arrived != Instant{}) {
-            const Duration took = now - pace_.arrived;
+            const Duration took = now - std::max(pace_.arrived, offer->opened);
             Duration& usual = pace_.chunk_time;
             usual = usual.count() == 0 ? took : usual + (took - usual) / 8;
         }

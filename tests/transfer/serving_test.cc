@@ -138,6 +138,47 @@ TEST_CASE("who gets a blob from a registry offers it while more comes, and is a 
     CHECK(rig.said().offering);
 }
 
+TEST_CASE("a slow registry does not make its fetcher wait longer for a node that ignores an offer") {
+    // The pauses of the registry counted as the time of a chunk, and all waits are multiples of that.
+    Fetcher rig;
+    for (ChunkIndex chunk = 0; chunk < 8; ++chunk) {
+        rig.comes(chunk);
+        rig.wait(5ms);
+        rig.take(rig.sent<wire::Offer>().at(0).first, chunk);
+        for (unsigned n = 1; n <= 3; ++n) {
+            rig.core.on_message(rig.now, node(n), wire::Have{rig.digest, {chunk}}, rig.out);
+        }
+        rig.wait(400ms);
+    }
+    rig.comes(8);
+    rig.wait(300ms);
+    const auto offers = rig.sent<wire::Offer>();
+    CHECK(std::ranges::count(offers, 8, [](const auto& offer) { return offer.second.chunk; }) == 2);
+}
+
+TEST_CASE("a fetcher with nothing else to send gives a reader the chunk that a slow node has taken") {
+    // Seven nodes waited 9 s for a chunk whose first copy had gone to a liar.
+    Fetcher rig;
+    for (ChunkIndex chunk = 0; chunk < 2; ++chunk) {
+        rig.comes(chunk);
+        rig.wait(100ms);
+        rig.take(rig.sent<wire::Offer>().at(0).first, chunk);
+    }
+    rig.comes(2);
+    const NodeId slow = rig.sent<wire::Offer>().at(0).first;
+    const auto asks = [&](const NodeId& asker, RequestId id) {
+        rig.out.clear();
+        rig.core.on_message(rig.now, asker, wire::GetChunk{id, rig.digest, rig.grid.blob_size(), 2, true}, rig.out);
+        return rig.all<ServeChunk>().size() == 1;
+    };
+    REQUIRE(asks(slow, 10));
+    const NodeId other = slow == node(1) ? node(2) : node(1);
+    rig.wait(300ms);
+    CHECK_FALSE(asks(other, 11));
+    rig.wait(300ms);
+    CHECK(asks(other, 12));
+}
+
 TEST_CASE("a node that keeps nothing declines the offers of who fetches, and hears of chunks all the same") {
     // It was no neighbour any more for 30 s then, and asked the registry by itself.
     Fetcher rig;
