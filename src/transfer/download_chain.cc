@@ -14,7 +14,7 @@ constexpr Duration kChainRetryMax = 500ms;
 constexpr Duration kChainStall = 2s;        // without a chunk, under links that others contradict
 constexpr Duration kChainLeft = 6s;         // without a chunk, until one that was left is heard again
 constexpr Duration kChunkWithin = 30s;      // longer, a chunk on its way says nothing for the links
-constexpr std::size_t kManyLeft = 3;        // neighbours, and a third of all
+constexpr std::size_t kManyWithdrew = 3;    // neighbours, and a third of all
 
 }  // namespace
 
@@ -108,8 +108,8 @@ void Download::ask_for_chain(Instant now, Outbox& out) {
 bool Download::at_dead_end(Instant now) const {
     if (trust_.givers().empty() || first_hand() || now < stored_at_ + kChainWithin) return false;
     const auto withdrew = [](const auto& one) { return one.second.withdrew; };
-    const auto left = static_cast<std::size_t>(std::ranges::count_if(swarm_.all(), withdrew));
-    return !source_in_sight_ || left >= std::max(kManyLeft, (swarm_.all().size() + 2) / 3);
+    const auto withdrawn = static_cast<std::size_t>(std::ranges::count_if(swarm_.all(), withdrew));
+    return !source_in_sight_ || withdrawn >= std::max(kManyWithdrew, (swarm_.all().size() + 2) / 3);
 }
 
 /// Who has found a forgery out has withdrawn its chunks.

@@ -26,6 +26,13 @@ struct TwoChains : CoreRig {
         std::erase_if(out, [](const Action& action) { return std::holds_alternative<FetchChunk>(action); });
         REQUIRE(all<Have>().size() == count);
     }
+    /// Node 4 gives the forged chain and all chunks, of which the last does not fit.
+    void catch_forger() {
+        source(4);
+        answer_chain(4, forged);
+        for (std::size_t i = 0; all<FetchChunk>().at(i).chunk != 15; ++i) arrive(all<FetchChunk>()[i]);
+        arrive(all<FetchChunk>().back(), ChunkOutcome::bad_link);
+    }
     static ByteView first(ChunkIndex count, const Bytes& links) { return ByteView(links).first(count * 32); }
     [[nodiscard]] bool goes_by(const Bytes& links) const {
         return !core.links(digest).empty() && core.links(digest)[0] == links[0];
@@ -72,10 +79,7 @@ TEST_CASE_FIXTURE(TwoChains, "a whole chain of which nobody has the last chunk i
 
 TEST_CASE_FIXTURE(TwoChains, "who has caught the forger and taken another chain does not go back for the deceived") {
     // The new chain counted as stalled from its first moment. At 28 nodes six clients had their bodies cut twice.
-    source(4);
-    answer_chain(4, forged);
-    for (std::size_t i = 0; all<FetchChunk>().at(i).chunk != 15; ++i) arrive(all<FetchChunk>()[i]);
-    arrive(all<FetchChunk>().back(), ChunkOutcome::bad_link);
+    catch_forger();
     wait(3s);
     for (const unsigned n : {1U, 2U}) has(n, 15);
     for (const unsigned n : {1U, 2U}) answer_chain(n, first(1, truth));
@@ -129,10 +133,7 @@ TEST_CASE_FIXTURE(TwoChains, "a whole chain that many have left is left while it
 
 TEST_CASE_FIXTURE(TwoChains, "a whole chain that is taken again from the deceived gets no new time") {
     // Who had just caught the forger was the last to follow the new fetcher.
-    source(4);
-    answer_chain(4, forged);
-    for (std::size_t i = 0; all<FetchChunk>().at(i).chunk != 15; ++i) arrive(all<FetchChunk>()[i]);
-    arrive(all<FetchChunk>().back(), ChunkOutcome::bad_link);
+    catch_forger();
     wait(600ms);
     for (const unsigned n : {1U, 2U}) has(n, 15);
     for (const unsigned n : {1U, 2U}) answer_chain(n, forged);
