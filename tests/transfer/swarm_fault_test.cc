@@ -115,7 +115,7 @@ TEST_CASE("the source offers a chunk that it has sent for a trial") {
     }
 }
 
-TEST_CASE("the source offers the chunks that deceived nodes said they had") {
+TEST_CASE("the source offers the chunks that deceived nodes said they had" * doctest::test_suite("long")) {
     // It took them for given. Each then came only when the readers had waited for it, and all asked the source.
     SwarmSim sim(small(100, 256));
     for (const std::size_t n : {11U, 61U}) {
@@ -173,7 +173,7 @@ TEST_CASE("who withholds a last chunk that others give is named as silent, and n
     }
 }
 
-TEST_CASE("who withholds a chunk early in a long fan-out is still named at its end") {
+TEST_CASE("who withholds a chunk early in a long fan-out is still named at its end" * doctest::test_suite("long")) {
     // No other copy came in 2 s, so its link was dropped; and the first byte on the next link took its name back.
     std::size_t lied = 0;
     for (std::uint64_t seed = 11; seed <= 20; ++seed) {
@@ -291,7 +291,8 @@ TEST_CASE("a quarter stops, one withholds the last chunk, a disk fills up: nobod
     }
 }
 
-TEST_CASE("a quarter of 64 nodes stops: the source's link does not stand idle for the offers to them") {
+TEST_CASE("a quarter of 64 nodes stops: the source's link does not stand idle for the offers to them" *
+          doctest::test_suite("long")) {
     // Each held a place for 16 of the times between two chunks, which grew by that: up to 1.75 of the bound.
     for (std::uint64_t seed = 1; seed <= 4; ++seed) {
         CAPTURE(seed);
@@ -307,7 +308,8 @@ TEST_CASE("a quarter of 64 nodes stops: the source's link does not stand idle fo
     }
 }
 
-TEST_CASE("a quarter stops near the end: what only they were given is given again, and nobody stands still") {
+TEST_CASE("a quarter stops near the end: what only they were given is given again, and nobody stands still" *
+          doctest::test_suite("long")) {
     // The source waited for 64 chunk times, which grew while it was idle. All others stood still for up to 2 s.
     for (std::uint64_t seed = 1; seed <= 9; ++seed) {
         CAPTURE(seed);

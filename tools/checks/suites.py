@@ -13,7 +13,7 @@ from .runner import FULL, OutOfTime, Runner, Tally, tail
 
 FUZZ_INPUTS_MIN = 500  # of a parser, in its seconds
 # Those whose tests take longest come first.
-ROOMS = ["repo", "node", "store", "transfer", "transport", "directory", "gossip", "base", "wire", "config", "access",
+ROOMS = ["repo", "transfer", "node", "store", "transport", "directory", "gossip", "base", "wire", "config", "access",
          "http", "registry", "tls", "uv", "upstream", "cli"]
 
 
