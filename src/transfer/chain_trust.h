@@ -80,6 +80,7 @@ class ChainTrust {
     /// The chain that the adopted one has replaced is not heard until hear_again(): many may still go by it.
     void leave(ByteView old_links);
     void hear_again() { left_.reset(); }
+    [[nodiscard]] bool has_left() const { return left_.has_value(); }
     /// Forgets all links, own ones too, and hears no claim any more.
     void hear_nobody();
     /// Grows when adopted links are given up.

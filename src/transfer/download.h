@@ -226,6 +226,7 @@ class Download {
     // download_chain.cc
     void ask_for_chain(Instant now, Outbox& out);
     [[nodiscard]] bool at_dead_end(Instant now) const;
+    [[nodiscard]] bool on_chain_left(const Neighbour& neighbour) const;
     void ask_who_withdrew(Instant now, Outbox& out);
     [[nodiscard]] bool is_heard(Instant now, const NodeId& node, const Neighbour& neighbour) const;
     void ask_chain_of(Instant now, const NodeId& node, Neighbour& neighbour, Outbox& out);
@@ -327,6 +328,7 @@ class Download {
     Instant chain_aside_at_{};
     ChunkMap limbo_;  // verified under a chain that was dropped
     Bytes limbo_links_;
+    bool chain_taken_again_ = false;  // the adopted links are those that were dropped last
     std::map<std::pair<NodeId, Road>, SourceShare> shares_;
     std::uint64_t last_prefix_ = 0;
 

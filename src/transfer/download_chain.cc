@@ -54,8 +54,10 @@ void Download::on_chain_page(Instant now, const NodeId& from, const wire::ChainP
     }
     neighbour->chain_backoff = {};
     neighbour->links_owed_since = Instant::never();
-    const bool as_before = trust_.whole() && std::ranges::equal(trust_.links(), limbo_links_);
-    if (adopted == 0 && !trust_.links().empty() && !as_before) stored_at_ = now;  // a new chain has had no time yet
+    if (adopted == 0 && !trust_.links().empty()) {
+        chain_taken_again_ = trust_.whole() && std::ranges::equal(trust_.links(), limbo_links_);
+        if (!chain_taken_again_) stored_at_ = now;  // a new chain has had no time yet
+    }
     if (!says_again || trust_.links().size() > adopted) alive_at_ = now;  // it could say them again for ever
     reconsider_chain(now, out);
     settle_limbo(out);
@@ -106,10 +108,17 @@ void Download::ask_for_chain(Instant now, Outbox& out) {
 /// The chain is whole and hearsay, no chunk comes, and no registry tells this node. It may be forged if nobody has the
 /// missing chunks, or if many have left it: all others would queue at the forger, each for its own proof.
 bool Download::at_dead_end(Instant now) const {
-    if (trust_.givers().empty() || first_hand() || now < stored_at_ + kChainWithin) return false;
+    if (trust_.givers().empty() || first_hand() || now < stored_at_ + kChainPause) return false;
     const auto withdrew = [](const auto& one) { return one.second.withdrew; };
     const auto withdrawn = static_cast<std::size_t>(std::ranges::count_if(swarm_.all(), withdrew));
-    return !source_in_sight_ || withdrawn >= std::max(kManyWithdrew, (swarm_.all().size() + 2) / 3);
+    if (withdrawn >= std::max(kManyWithdrew, (swarm_.all().size() + 2) / 3)) return true;
+    if (chain_taken_again_) return !has_source(now);
+    return !source_in_sight_ && now >= stored_at_ + kChainWithin;
+}
+
+/// It has more chunks than the new chain has links yet. Requests to such would fill all places, and bring nothing.
+bool Download::on_chain_left(const Neighbour& neighbour) const {
+    return trust_.has_left() && !neighbour.authority() && neighbour.has.set_count() > trust_.usable_end();
 }
 
 /// Who has found a forgery out has withdrawn its chunks.
@@ -201,6 +210,7 @@ void Download::set_chain_aside(Instant now, Outbox& out) {
 void Download::remember_links() { limbo_links_.assign(trust_.links().begin(), trust_.links().end()); }
 
 void Download::chain_dropped(Outbox& out) {
+    chain_taken_again_ = false;
     while (!requests_.all().empty()) cancel_request(requests_.all().front(), out);
     for (ChunkIndex i = have_.first_set(); i < have_.count(); i = have_.first_set(i + 1)) {
         if (trust_.same_links(limbo_links_, i)) continue;  // own links stand

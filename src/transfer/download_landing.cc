@@ -76,6 +76,8 @@ bool Download::on_chunk(Instant now, const NodeId& from, RequestId id, const Chu
             share.bytes += end.bytes;
             rate_.add(now, end.bytes);
             swarm_.note(from, Said::answers);
+            // Whatever it withdrew before, it goes by these links now. A fetcher's may part from them further on.
+            if (Neighbour* giver = swarm_.find(from); giver != nullptr && !giver->first_hand) giver->withdrew = false;
             requests_.remove(context_, id);
             on_stored(now, from, chunk, out);
             break;

@@ -46,13 +46,26 @@ void Seeder::on_first_hand(Instant now, const Digest& digest, const ChunkMap& ha
                            const Swarm& swarm, Outbox& out) {
     const bool first = !seeds_.contains(digest);
     Seed& seed = seed_for(now, digest, size);
+    const bool lost_some = !first && seed.here.has_beyond(have);
     seed.here = have;
     seed.came = now;
+    if (lost_some) on_refuted(seed);
     if (first) {
         for (const auto& [node, neighbour] : swarm.all()) on_neighbour(digest, node, neighbour, true, out);
     }
     consider_offering(digest, seed, out);
     pump(now, digest, seed, out);
+}
+
+/// Else all chunks would count as given, and the true ones be offered to nobody.
+void Seeder::on_refuted(Seed& seed) {
+    seed.refuted = true;
+    seed.watched.clear();
+    seed.given = ChunkMap(seed.grid.count());
+    for (auto& [node, leech] : seed.leeches) {
+        close_offers(seed, node, {}, false);
+        note_map(seed, node, leech, ChunkMap(leech.has));
+    }
 }
 
 void Seeder::on_second_hand(const Digest& digest, ChunkIndex chunk) {
@@ -71,9 +84,7 @@ void Seeder::on_neighbour(const Digest& digest, const NodeId& node, const Neighb
     if (seed.leeches.contains(node) || seed.leeches.size() >= context_.options.seed_neighbours_max) return;
     Leech& leech = seed.leeches[node];
     leech.has = ChunkMap(seed.grid.count());
-    for (ChunkIndex i = neighbour.has.first_set(); i < neighbour.has.count(); i = neighbour.has.first_set(i + 1)) {
-        note_copy(seed, leech, i);
-    }
+    note_map(seed, node, leech, neighbour.has);
     if (seed.offering) send_map(node, digest, seed, out);  // it may have met this node before that began
 }
 
@@ -144,7 +155,7 @@ void Seeder::send_map(const NodeId& to, const Digest& digest, const Seed& seed, 
 }
 
 void Seeder::note_copy(Seed& seed, Leech& leech, ChunkIndex chunk) {
-    if (chunk >= leech.has.count() || !leech.has.set(chunk)) return;
+    if (leech.deceived || chunk >= leech.has.count() || !leech.has.set(chunk)) return;
     if (!seed.offering) return;
     seed.given.set(chunk);
     if (seed.copies[chunk] < UINT16_MAX) ++seed.copies[chunk];
@@ -158,6 +169,14 @@ void Seeder::forget_copy(Seed& seed, Leech& leech, ChunkIndex chunk) {
     if (--seed.copies[chunk] == 0) seed.given.clear(chunk);
 }
 
+void Seeder::note_map(Seed& seed, const NodeId& node, Leech& leech, const ChunkMap& has) {
+    leech.deceived = seed.refuted && has.set_count() > seed.here.set_count();
+    if (leech.deceived) close_offers(seed, node, {}, false);
+    for (ChunkIndex i = 0; i < has.count(); ++i) {
+        has.has(i) && !leech.deceived ? note_copy(seed, leech, i) : forget_copy(seed, leech, i);
+    }
+}
+
 void Seeder::on_map(Instant now, const NodeId& from, const wire::Map& message, Outbox& out) {
     const auto it = seeds_.find(message.digest);
     if (it == seeds_.end()) return;
@@ -168,9 +187,7 @@ void Seeder::on_map(Instant now, const NodeId& from, const wire::Map& message, O
         leave(seed, from, true);
     } else if (message.chunks.count() == seed.grid.count()) {
         leech->second.hear(now);
-        for (ChunkIndex i = 0; i < message.chunks.count(); ++i) {
-            message.chunks.has(i) ? note_copy(seed, leech->second, i) : forget_copy(seed, leech->second, i);
-        }
+        note_map(seed, from, leech->second, message.chunks);
     }
     pump(now, message.digest, seed, out);
 }

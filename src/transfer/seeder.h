@@ -62,6 +62,7 @@ class Seeder {
         Instant offer_from{};      // it let an offer lapse
         Instant seen;
         bool declined = false;  // it keeps nothing, and takes no offers
+        bool deceived = false;  // what it says that it has is of a chain that the registry has refuted
         bool mute = false;      // it has said nothing since an offer that lapsed
 
         void hear(Instant now) {
@@ -90,6 +91,7 @@ class Seeder {
         std::deque<NodeId> finished;
         bool offering = false;
         bool pass_over = false;
+        bool refuted = false;       // the registry's bytes did not fit what members had given, and all came anew
         std::size_t newcomers = 0;  // since then
         std::uint32_t seeds = 1;  // whole copies that downloaders know of
         std::uint32_t place = 0;  // of this one among them
@@ -116,6 +118,8 @@ class Seeder {
     void send_map(const NodeId& to, const Digest& digest, const Seed& seed, Outbox& out);
     static void note_copy(Seed& seed, Leech& leech, ChunkIndex chunk);
     static void forget_copy(Seed& seed, Leech& leech, ChunkIndex chunk);
+    static void on_refuted(Seed& seed);
+    static void note_map(Seed& seed, const NodeId& node, Leech& leech, const ChunkMap& has);
     static void leave(Seed& seed, const NodeId& node, bool finished);
 
     // seeder_offers.cc

@@ -145,7 +145,7 @@ std::map<NodeId, Seeder::Leech>::iterator Seeder::next_leech(Instant now, Seed& 
     for (std::size_t n = 0; n < seed.leeches.size(); ++n, ++it) {
         if (it == seed.leeches.end()) it = seed.leeches.begin();
         if (it->second.declined || it->second.open >= each || now < it->second.offer_from) continue;
-        if (it->second.mute && any_speaks) continue;
+        if (it->second.deceived || (it->second.mute && any_speaks)) continue;
         if (!is_keeper(it->first)) return it;
         if (slow == seed.leeches.end()) slow = it;
     }
@@ -271,7 +271,8 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const Digest& di
     // Without an open offer it waits for its turn; or for the registry, and what it was told of copies may be a lie.
     if (seed.open.empty()) return seed.in_line || now < spreads_until(seed) ? Asked::elsewhere : Asked::freely;
     // With nothing else to send, a second copy costs nothing.
-    const Instant fresh = now - (line_.empty() ? kSlowMin : slow_after());
+    const bool idle = all_offered(seed) && may_offer(now, seed);
+    const Instant fresh = now - (idle ? std::min(kSlowMin, ignored_after()) : line_.empty() ? kSlowMin : slow_after());
     bool under_way = false;
     bool stuck = false;  // at a slow node
     for (OpenOffer& offer : seed.open) {
@@ -291,7 +292,7 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const Digest& di
     const bool passed_on = std::ranges::any_of(seed.watched, [&](const Given& given) {
         return given.chunk == chunk && given.at > fresh;
     });
-    if (copies > 0 && (!urgent || passed_on)) return Asked::elsewhere;
+    if (copies > 0 && (!(urgent || idle) || passed_on)) return Asked::elsewhere;
     if (!urgent && !stuck && !may_offer(now, seed)) return Asked::elsewhere;
     if (copies == 1) note_kept(seed, chunk);
     open_offer(now, seed, from, leech->second, chunk, true);

@@ -37,6 +37,9 @@ struct TwoChains : CoreRig {
     [[nodiscard]] bool goes_by(const Bytes& links) const {
         return !core.links(digest).empty() && core.links(digest)[0] == links[0];
     }
+    [[nodiscard]] bool asked_for_links(unsigned n) const {
+        return std::ranges::any_of(sent<wire::ChainRequest>(), [&](const auto& to) { return to.first == node(n); });
+    }
 
     Bytes truth;
     Bytes forged;
@@ -125,8 +128,7 @@ TEST_CASE_FIXTURE(TwoChains, "a whole chain that many have left is left while it
             core.on_message(now, node(4), wire::Busy{fetch.request, digest, {}}, out);
         }
     }
-    const auto of_fetcher = [](const auto& request) { return request.first == node(5); };
-    CHECK(std::ranges::any_of(sent<wire::ChainRequest>(), of_fetcher) == (left == 3));
+    CHECK(asked_for_links(5) == (left == 3));
     if (left == 3) answer_chain(5, first(2, truth));
     CHECK(goes_by(left == 3 ? truth : forged));
 }
@@ -143,6 +145,62 @@ TEST_CASE_FIXTURE(TwoChains, "a whole chain that is taken again from the deceive
     wait(100ms);
     answer_chain(3, first(2, truth));
     CHECK(goes_by(truth));
+}
+
+TEST_CASE_FIXTURE(TwoChains, "who still goes by the chain that was left is asked for no chunk of the new one") {
+    // All requests went to such nodes, and those that had a true chunk were asked 300 ms later.
+    passed_on(15, forged);
+    has(3, 15);
+    wait(600ms);
+    has(3, 0, true);
+    wait(100ms);
+    answer_chain(3, first(2, truth));
+    REQUIRE(goes_by(truth));
+    wait(100ms);
+    CHECK(all<FetchChunk>().empty());
+    has(1, 1);
+    REQUIRE(all<FetchChunk>().size() == 1);
+    CHECK(all<FetchChunk>()[0].from == node(1));
+}
+
+TEST_CASE_FIXTURE(TwoChains, "with bad news of a whole chain a short pause is enough to ask who began anew") {
+    // 400 ms, the way of the links and that of a chunk were a stall of 700 ms.
+    SUBCASE("many have left it") {
+        passed_on(15, forged);
+        for (const unsigned n : {5U, 6U}) has(n, 15);
+        for (const unsigned n : {5U, 6U}) has(n, 0);
+    }
+    SUBCASE("its giver was caught, and it was taken again from the deceived") {
+        catch_forger();
+        for (const unsigned n : {1U, 2U}) has(n, 15);
+        for (const unsigned n : {1U, 2U}) answer_chain(n, forged);
+    }
+    REQUIRE(goes_by(forged));
+    wait(30ms);
+    has(3, 15);
+    has(3, 0, true);
+    CHECK_FALSE(asked_for_links(3));
+    wait(70ms);
+    CHECK(asked_for_links(3));
+}
+
+TEST_CASE_FIXTURE(TwoChains, "who withdrew chunks and has given some since is no bad news of the chain") {
+    // Else, once a forgery is over, one liar could take the true chain away in any short pause.
+    source(1);
+    answer_chain(1, truth);
+    for (const unsigned n : {5U, 6U, 7U}) {
+        has(n, 15);
+        has(n, 0);
+        has(n, 15);
+    }
+    for (std::size_t i = 0; i < all<FetchChunk>().size(); ++i) {
+        if (const FetchChunk fetch = all<FetchChunk>()[i]; fetch.chunk != 15) arrive(fetch);
+    }
+    REQUIRE(all<Have>().size() == 15);
+    has(3, 15);
+    has(3, 0, true);
+    wait(300ms);
+    CHECK_FALSE(asked_for_links(3));
 }
 
 TEST_CASE_FIXTURE(TwoChains, "a whole chain is not left in the first moments, when no source has been seen yet") {

@@ -179,6 +179,31 @@ TEST_CASE("a fetcher with nothing else to send gives a reader the chunk that a s
     CHECK(asks(other, 12));
 }
 
+TEST_CASE("a fetcher that begins anew offers the true chunks, to those that have given up the forged ones") {
+    // The forged ones counted as copies, and for a second nothing was offered.
+    Fetcher rig;
+    const auto has = [&](unsigned n, ChunkIndex count) {
+        wire::Map map{rig.digest, rig.grid.blob_size(), false, false, false, ChunkMap(64), {}};
+        for (ChunkIndex i = 0; i < count; ++i) map.chunks.set(i);
+        rig.core.on_message(rig.now, node(n), map, rig.out);
+    };
+    for (unsigned n = 1; n <= 3; ++n) has(n, 63);
+    for (ChunkIndex chunk = 0; chunk < 3; ++chunk) rig.comes(chunk);
+    rig.core.start_anew_alone(rig.now, rig.digest, rig.out);
+    rig.comes(0);
+    CHECK(rig.sent<wire::Offer>().empty());
+    has(2, 0);
+    REQUIRE(rig.sent<wire::Offer>().size() == 1);
+    CHECK(rig.sent<wire::Offer>()[0].first == node(2));
+
+    rig.out.clear();
+    has(3, 0);
+    has(2, 63);  // it took the forged chain again, from node 1
+    REQUIRE(rig.sent<wire::Offer>().size() == 1);
+    CHECK(rig.sent<wire::Offer>()[0].first == node(3));
+    CHECK(rig.sent<wire::Offer>()[0].second.chunk == 0);
+}
+
 TEST_CASE("a node that keeps nothing declines the offers of who fetches, and hears of chunks all the same") {
     // It was no neighbour any more for 30 s then, and asked the registry by itself.
     Fetcher rig;
@@ -310,6 +335,33 @@ TEST_CASE("while it offers, the first source sends a chunk to one node, and name
         rig.now = rig.now + 6s;
         CHECK(ask(other));
     }
+}
+
+TEST_CASE("a source that has offered all gives a second copy soon, also to who has no reader waiting for it") {
+    // The last chunks were with liars, and their source, with an idle uplink, refused each for 500 ms.
+    FirstSource rig;
+    NodeId keeper;
+    for (std::size_t i = 0; i < rig.sent<wire::Offer>().size(); ++i) {
+        const auto [to, offer] = rig.sent<wire::Offer>()[i];
+        rig.now = rig.now + 1ms;
+        rig.core.on_message(rig.now, to, wire::GetChunk{i + 1, rig.digest, rig.grid.blob_size(), offer.chunk}, rig.out);
+        if (offer.chunk == 63) continue;  // still on its way, so the pass is not over
+        rig.core.on_served(rig.now, to, i + 1, true, rig.out);
+        if (offer.chunk == 62) keeper = to;
+        for (const NodeId& at : {to, node(1), node(2), node(3)}) {
+            if (at != to && offer.chunk == 62) continue;
+            rig.core.on_message(rig.now, at, wire::Have{rig.digest, {offer.chunk}}, rig.out);
+        }
+    }
+    const auto served = [&](RequestId id) {
+        rig.out.clear();
+        const NodeId other = keeper == node(1) ? node(2) : node(1);
+        rig.core.on_message(rig.now, other, wire::GetChunk{id, rig.digest, rig.grid.blob_size(), 62}, rig.out);
+        return rig.all<ServeChunk>().size() == 1;
+    };
+    CHECK_FALSE(served(100));
+    rig.now = rig.now + 100ms;
+    CHECK(served(101));
 }
 
 TEST_CASE("a node that needs little more does not keep the others from their offers") {
