@@ -13,8 +13,8 @@ from .runner import FULL, OutOfTime, Runner, Tally, tail
 
 FUZZ_INPUTS_MIN = 500  # of a parser, in its seconds
 # Those whose tests take longest come first.
-ROOMS = ["repo", "transfer", "node", "store", "transport", "directory", "gossip", "base", "wire", "config", "access",
-         "http", "registry", "tls", "uv", "upstream", "cli"]
+ROOMS = ["repo", "transfer", "node", "store", "transport", "directory", "gossip", "cli", "base", "wire", "config",
+         "access", "http", "registry", "tls", "uv", "upstream"]
 
 
 def every_source_is_built(tally):
