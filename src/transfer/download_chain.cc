@@ -108,7 +108,9 @@ void Download::ask_for_chain(Instant now, Outbox& out) {
 /// The chain is whole and hearsay, no chunk comes, and no registry tells this node. It may be forged if nobody has the
 /// missing chunks, or if many have left it: all others would queue at the forger, each for its own proof.
 bool Download::at_dead_end(Instant now) const {
-    if (trust_.givers().empty() || first_hand() || now < stored_at_ + kChainPause) return false;
+    // Who has left one chain already has many withdrawals around it, and its client has had a body cut.
+    const Duration pause = trust_.has_left() ? kChainWithin : kChainPause;
+    if (trust_.givers().empty() || first_hand() || now < stored_at_ + pause) return false;
     const auto withdrew = [](const auto& one) { return one.second.withdrew; };
     const auto withdrawn = static_cast<std::size_t>(std::ranges::count_if(swarm_.all(), withdrew));
     if (withdrawn >= std::max(kManyWithdrew, (swarm_.all().size() + 2) / 3)) return true;

@@ -184,6 +184,25 @@ TEST_CASE_FIXTURE(TwoChains, "with bad news of a whole chain a short pause is en
     CHECK(asked_for_links(3));
 }
 
+TEST_CASE_FIXTURE(TwoChains, "who has left one chain does not doubt the next one in a short pause") {
+    // Its neighbours withdraw the forged chunks one after the other, and that says nothing against the true chain.
+    passed_on(15, forged);
+    has(3, 15);
+    wait(600ms);
+    has(3, 0, true);
+    wait(100ms);
+    answer_chain(3, first(2, truth));
+    has(3, 15, true);
+    answer_chain(3, truth);
+    REQUIRE(core.links(digest).size() == truth.size());
+    for (const unsigned n : {5U, 6U, 7U}) has(n, 15);
+    for (const unsigned n : {5U, 6U, 7U}) has(n, 0, n == 5);
+    wait(200ms);
+    CHECK_FALSE(asked_for_links(5));
+    wait(300ms);
+    CHECK(asked_for_links(5));
+}
+
 TEST_CASE_FIXTURE(TwoChains, "who withdrew chunks and has given some since is no bad news of the chain") {
     // Else, once a forgery is over, one liar could take the true chain away in any short pause.
     source(1);
