@@ -226,7 +226,7 @@ class Download {
     // download_chain.cc
     void ask_for_chain(Instant now, Outbox& out);
     [[nodiscard]] bool at_dead_end(Instant now) const;
-    [[nodiscard]] bool on_chain_left(const Neighbour& neighbour) const;
+    [[nodiscard]] bool goes_by_old_chain(const Neighbour& neighbour) const;
     void ask_who_withdrew(Instant now, Outbox& out);
     [[nodiscard]] bool is_heard(Instant now, const NodeId& node, const Neighbour& neighbour) const;
     void ask_chain_of(Instant now, const NodeId& node, Neighbour& neighbour, Outbox& out);

@@ -119,7 +119,7 @@ bool Download::at_dead_end(Instant now) const {
 }
 
 /// It has more chunks than the new chain has links yet. Requests to such would fill all places, and bring nothing.
-bool Download::on_chain_left(const Neighbour& neighbour) const {
+bool Download::goes_by_old_chain(const Neighbour& neighbour) const {
     return trust_.has_left() && !neighbour.authority() && neighbour.has.set_count() > trust_.usable_end();
 }
 

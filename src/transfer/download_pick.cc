@@ -43,7 +43,7 @@ std::vector<Download::Choice> Download::choices(Instant now, std::size_t source_
     });
     std::vector<Choice> peers;
     for (auto& [node, neighbour] : swarm_.all()) {
-        if (!neighbour.answered || neighbour.has.set_count() == 0 || on_chain_left(neighbour)) continue;
+        if (!neighbour.answered || neighbour.has.set_count() == 0 || goes_by_old_chain(neighbour)) continue;
         if (window_ == 0 && neighbour.offering && !(starving && quiet(now, node, neighbour))) continue;
         if (window_ == 0 && neighbour.far && !room_abroad()) continue;
         const Peer& peer = context_.peer(node);

@@ -272,7 +272,8 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const Digest& di
     if (seed.open.empty()) return seed.in_line || now < spreads_until(seed) ? Asked::elsewhere : Asked::freely;
     // With nothing else to send, a second copy costs nothing.
     const bool idle = all_offered(seed) && may_offer(now, seed);
-    const Instant fresh = now - (idle ? std::min(kSlowMin, ignored_after()) : line_.empty() ? kSlowMin : slow_after());
+    const Duration to_pass_on = line_.empty() ? kSlowMin : slow_after();
+    const Instant fresh = now - (idle ? std::min(to_pass_on, ignored_after()) : to_pass_on);
     bool under_way = false;
     bool stuck = false;  // at a slow node
     for (OpenOffer& offer : seed.open) {

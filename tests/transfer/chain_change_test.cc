@@ -33,6 +33,15 @@ struct TwoChains : CoreRig {
         for (std::size_t i = 0; all<FetchChunk>().at(i).chunk != 15; ++i) arrive(all<FetchChunk>()[i]);
         arrive(all<FetchChunk>().back(), ChunkOutcome::bad_link);
     }
+    /// For the first two links of node 3, which has begun anew.
+    void leave_forged_chain() {
+        passed_on(15, forged);
+        has(3, 15);
+        wait(600ms);
+        has(3, 0, true);
+        wait(100ms);
+        answer_chain(3, first(2, truth));
+    }
     static ByteView first(ChunkIndex count, const Bytes& links) { return ByteView(links).first(count * 32); }
     [[nodiscard]] bool goes_by(const Bytes& links) const {
         return !core.links(digest).empty() && core.links(digest)[0] == links[0];
@@ -149,12 +158,7 @@ TEST_CASE_FIXTURE(TwoChains, "a whole chain that is taken again from the deceive
 
 TEST_CASE_FIXTURE(TwoChains, "who still goes by the chain that was left is asked for no chunk of the new one") {
     // All requests went to such nodes, and those that had a true chunk were asked 300 ms later.
-    passed_on(15, forged);
-    has(3, 15);
-    wait(600ms);
-    has(3, 0, true);
-    wait(100ms);
-    answer_chain(3, first(2, truth));
+    leave_forged_chain();
     REQUIRE(goes_by(truth));
     wait(100ms);
     CHECK(all<FetchChunk>().empty());
@@ -186,12 +190,7 @@ TEST_CASE_FIXTURE(TwoChains, "with bad news of a whole chain a short pause is en
 
 TEST_CASE_FIXTURE(TwoChains, "who has left one chain does not doubt the next one in a short pause") {
     // Its neighbours withdraw the forged chunks one after the other, and that says nothing against the true chain.
-    passed_on(15, forged);
-    has(3, 15);
-    wait(600ms);
-    has(3, 0, true);
-    wait(100ms);
-    answer_chain(3, first(2, truth));
+    leave_forged_chain();
     has(3, 15, true);
     answer_chain(3, truth);
     REQUIRE(core.links(digest).size() == truth.size());
