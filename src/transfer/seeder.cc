@@ -157,8 +157,10 @@ void Seeder::send_map(const NodeId& to, const Digest& digest, const Seed& seed, 
 void Seeder::note_copy(Seed& seed, Leech& leech, ChunkIndex chunk) {
     if (leech.deceived || chunk >= leech.has.count() || !leech.has.set(chunk)) return;
     if (!seed.offering) return;
-    seed.given.set(chunk);
     if (seed.copies[chunk] < UINT16_MAX) ++seed.copies[chunk];
+    // Who is ahead of the others has not got it from this crowd, and may give it to nobody (docs/decisions/0037).
+    const bool ahead = leech.has.set_count() > seed.given.set_count();
+    if (seed.most_have(chunk) || (!ahead && !seed.is_own_share(chunk))) seed.given.set(chunk);
 }
 
 void Seeder::forget_copy(Seed& seed, Leech& leech, ChunkIndex chunk) {

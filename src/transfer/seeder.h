@@ -95,7 +95,7 @@ class Seeder {
         std::size_t newcomers = 0;  // since then
         std::uint32_t seeds = 1;  // whole copies that downloaders know of
         std::uint32_t place = 0;  // of this one among them
-        ChunkMap given;           // offered, served, or at a leech
+        ChunkMap given;           // offered, served, or among the leeches: see note_copy()
         std::vector<std::uint16_t> copies;
         std::deque<Given> watched;  // served, and maybe never passed on
         std::vector<OpenOffer> open;
@@ -103,6 +103,9 @@ class Seeder {
         Instant came{};        // a chunk from the registry, the last time
         Instant look_again = Instant::never();  // when nobody can be offered anything now
         Instant used;
+
+        [[nodiscard]] bool is_own_share(ChunkIndex chunk) const { return chunk % seeds == place; }
+        [[nodiscard]] bool most_have(ChunkIndex chunk) const { return copies[chunk] > leeches.size() / 2; }
     };
     /// Of the offers of all blobs together.
     struct Pace {

@@ -55,8 +55,8 @@ void Seeder::consider_offering(const Digest& digest, Seed& seed, Outbox& out) {
     seed.copies.assign(seed.grid.count(), 0);
     for (auto& [node, leech] : seed.leeches) {
         for (ChunkIndex i = leech.has.first_set(); i < leech.has.count(); i = leech.has.first_set(i + 1)) {
-            // What one has that came long before the others is new to them.
-            if (++seed.copies[i] > seed.leeches.size() / 2) seed.given.set(i);
+            ++seed.copies[i];
+            if (seed.most_have(i)) seed.given.set(i);  // what one has that came long before the others is new to them
         }
         send_map(node, digest, seed, out);
     }
@@ -190,7 +190,7 @@ std::optional<ChunkIndex> Seeder::next_chunk(Instant now, Seed& seed, const Leec
         i = seed.here.first_set(i);
         if (i >= seed.given.count()) break;
         if (seed.given.has(i) || leech.has.has(i)) continue;
-        if (i % seed.seeds == seed.place) return late && i > *late + kLate * seed.seeds ? late : i;
+        if (seed.is_own_share(i)) return late && i > *late + kLate * seed.seeds ? late : i;
         if (!late) late = i;
         other = i;
     }

@@ -248,6 +248,22 @@ TEST_CASE("four kinds of liars at once: nobody stands still for 500 ms") {
     }
 }
 
+TEST_CASE("the source offers the chunks that only one has who is far ahead and gives nothing") {
+    // They counted as given, so that all asked the source for the same ones: 3.5 times the bound with 16 nodes.
+    SwarmSim sim(on_slow_links(8, 5ms, 1));
+    sim.fault(1) = {.silent = true, .late = 200ms, .has_first = 168};
+    SUBCASE("it joins a pass") {}
+    SUBCASE("and half of them are the share of a whole copy that is silent, too") {
+        sim.make_complete(2);
+        sim.fault(2).silent = true;
+    }
+    for (std::size_t n = 3; n <= 8; ++n) sim.add_reader(n);
+    sim.run(60s);
+    const auto ratios = report(sim, "one is ahead and silent");
+    CHECK(ratios.unfinished == 0);
+    CHECK(ratios.max < 1.3);
+}
+
 TEST_CASE("a third of the swarm dies and a tenth lies: the rest finishes with the right bytes") {
     // The worst day of a cluster, all at once.
     SwarmSim sim(small(20, 256, 3));

@@ -186,7 +186,8 @@ void SwarmSim::run(Duration limit) {
         at(now_ + waits + node.fault.late + Duration(late), [this, n] {
             Node& me = *nodes_[n];
             me.started = now_;
-            me.core->want(now_, digest_, grid_.blob_size(), {}, {}, me.out);
+            for (ChunkIndex i = 0; i < me.fault.has_first; ++i) me.have.set(i);
+            me.core->want(now_, digest_, grid_.blob_size(), me.have, {}, me.out);
             if (n == 0) fetch_from_registry(0, 0);
             if (me.reads) me.core->add_reader(now_, digest_, 1, me.read_from, me.read_to, me.out);
             drain(n);

@@ -60,6 +60,7 @@ struct Fault {
     std::optional<Instant> stops;      // or is cut off: nothing comes from it, and nobody is told
     std::optional<Instant> disk_full;  // from then on the blob passes through to its reader
     Duration late{};                   // it begins so much later than the others
+    ChunkIndex has_first = 0;          // chunks that it has when it begins
 };
 
 class SwarmSim {
