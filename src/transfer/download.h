@@ -100,6 +100,7 @@ class Download {
     [[nodiscard]] const ChunkMap& have() const { return have_; }
     [[nodiscard]] bool first_hand() const { return trust_.own_size() > 0 || upstream_chunks_ > 0; }
     [[nodiscard]] ByteView links() const { return trust_.links(); }
+    [[nodiscard]] ByteView links_of_chunks() const { return limbo_.set_count() != 0 ? limbo_links_ : links(); }
     [[nodiscard]] BlobStatus status() const;
     [[nodiscard]] DownloadView explain(Instant now) const;
     [[nodiscard]] std::vector<PeerSaid> said() const;

@@ -283,6 +283,11 @@ ByteView Transfer::links(const Digest& digest) const {
     return download == nullptr ? ByteView{} : download->links();
 }
 
+ByteView Transfer::links_of_chunks(const Digest& digest) const {
+    const Download* download = impl_->find(digest);
+    return download == nullptr ? ByteView{} : download->links_of_chunks();
+}
+
 std::optional<BlobStatus> Transfer::status(const Digest& digest) const {
     const Download* download = impl_->find(digest);
     if (download == nullptr) return {};

@@ -173,6 +173,8 @@ class Transfer {
     [[nodiscard]] bool readable(const Digest& digest, ChunkIndex chunk) const;
     /// The links that its chunks are checked with, from S_1 on; good until the next event.
     [[nodiscard]] ByteView links(const Digest& digest) const;
+    /// Those by which its chunks came: the same, or the dropped ones while chunks are in doubt.
+    [[nodiscard]] ByteView links_of_chunks(const Digest& digest) const;
     [[nodiscard]] std::optional<BlobStatus> status(const Digest& digest) const;
     [[nodiscard]] std::vector<BlobStatus> downloads() const;
     [[nodiscard]] std::vector<PeerTotals> peers(Instant now) const;

@@ -47,6 +47,10 @@ void FirstHand::Pull::begin() {
     }
     const ChunkIndex here = partial->map().first_missing();
     if (rests()) return fetch_from(here);  // when that is over
+    if (here > fetched_ && heard_.empty()) {
+        const ByteView links = parts_.transfer.links_of_chunks(digest_);
+        heard_.assign(links.begin(), links.end());
+    }
     // The links of what was here before are this node's own word, as far as the transfer core can know. It may not have
     // heard yet of a chunk that landed as a fetch ended.
     for (ChunkIndex i = 0; i < here; ++i) tell_chunk(i);
@@ -73,7 +77,24 @@ void FirstHand::Pull::on_chunk(ChunkIndex chunk) {
         bytes_ += grid().size_of(chunk);
     }
     owner_.came_ = moved;
-    tell_chunk(chunk);
+    refutes_members(chunk) ? begin_anew() : tell_chunk(chunk);
+}
+
+/// To go on would make a third chain, of their chunks and the registry's. Others would follow it until the
+/// last chunk shows that it is wrong, too (docs/decisions/0037).
+bool FirstHand::Pull::refutes_members(ChunkIndex chunk) const {
+    if (alone || grid().is_last(chunk)) return false;
+    const ByteView link = partial->link_before(chunk + 1);
+    const std::size_t at = chunk * link.size();
+    return at < heard_.size() && !std::ranges::equal(ByteView(heard_).subspan(at, link.size()), link);
+}
+
+void FirstHand::Pull::begin_anew() {
+    log::warn("upstream.fetch_anew", {{"digest", digest_.brief()}, {"why", "it does not fit what members gave"}});
+    stop();
+    alone = true;
+    partial = nullptr;  // opened() brings an empty one
+    parts_.transfer.start_anew_alone(parts_.now(), digest_, parts_.transfer_out);
 }
 
 bool FirstHand::Pull::has_second_hand() const {
@@ -94,12 +115,7 @@ void FirstHand::Pull::on_not_stored(store::ChunkOutcome outcome, int os_errno) {
         const std::string what = "storing " + digest_.str() + " as it comes from upstream";
         return owner_.events_.no_room(digest_, {code, os_errno, what});
     }
-    if (!alone && has_second_hand()) {
-        log::warn("upstream.fetch_anew", {{"digest", digest_.brief()}, {"why", "it does not fit what members gave"}});
-        alone = true;
-        partial = nullptr;  // opened() brings an empty one
-        return parts_.transfer.start_anew_alone(parts_.now(), digest_, parts_.transfer_out);
-    }
+    if (!alone && has_second_hand()) return begin_anew();
     // Which of its chunks are wrong nobody can say: the next pull begins anew.
     if (beside) owner_.wrong_.put(digest_, true);
     parts_.store.drop_partial(digest_, [](const Status&) {});

@@ -62,10 +62,15 @@ class FirstHand::Pull final : public OutsideFetch {
     void tell_chunk(ChunkIndex chunk);
     /// Chunks are here that this pull has not taken from the registry.
     [[nodiscard]] bool has_second_hand() const;
+    /// The registry's chunk ends in another link than the chain by which those in front of it came.
+    [[nodiscard]] bool refutes_members(ChunkIndex chunk) const;
+    /// From the first chunk on, `alone`.
+    void begin_anew();
 
     FirstHand& owner_;
     bool refused_ = false;
     ChunkIndex fetched_ = 0;  // chunks that it has taken from the registry
+    Bytes heard_;             // the links by which members' chunks came, if it goes on behind such
     Instant first_ = Instant::never();  // chunk that the registry gave
     Instant last_{};
     std::uint64_t bytes_ = 0;  // behind the first

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "tests/node/downloads/outside_rig.h"
+#include "tests/store/rig.h"
 
 using namespace fastreg;
 using namespace fastreg::node;
@@ -77,6 +78,44 @@ TEST_CASE("a blob from outside that does not fit the chunks that are here is fet
     CHECK(node.origin.offsets == std::vector<std::uint64_t>{chunk, 0});
     REQUIRE(node.ended);
     CHECK(node.ended->has_value() == !lies);
+}
+
+TEST_CASE("who goes on behind a member's chunks begins anew as soon as the registry refutes their chain") {
+    // It went on to the last chunk, and others took its links: a third chain, neither the forged nor the true one.
+    Puller node;
+    const auto blob = store::make_blob(8 * kChunkSizeMin, 4);
+    const auto forged = store::make_blob(8 * kChunkSizeMin, 5);
+    const auto* given = &forged;
+    bool caught = false;
+    SUBCASE("the forger is gone") {}
+    SUBCASE("the forger was caught, and its chain dropped") { caught = true; }
+    SUBCASE("and not behind true ones") { given = &blob; }
+
+    meet(node.core, 2);
+    node.core.downloads().first_hand().found_at(blob.digest, {&node.origin, "library/app", false});
+    node.core.downloads().acquire(blob.digest, blob.data.size(), false, peer(2), [&](Status s) { node.ended = s; });
+    node.core.on_transfer(peer(2), wire::Map{.digest = blob.digest, .size = blob.data.size(), .complete = true});
+    const ByteView links = given->chain.bytes();
+    node.core.on_transfer(peer(2), wire::ChainPage{blob.digest, blob.data.size(), 0, {links.begin(), links.end()}});
+    for (const ChunkIndex chunk : {0U, 1U}) {
+        node.disk.store->open_partial(blob.digest, blob.data.size(), [&](auto partial) {
+            const auto at = store::ChunkLanding::create(*partial, chunk, given->link(chunk), given->link(chunk + 1));
+            node.disk.store->land(*at, 0, store::make_block(given->chunk(chunk)), {}, [](auto) {});
+        });
+        node.core.on_fetch_end(peer(2), node.net.fetches.at(chunk), {transfer::ChunkOutcome::stored, kChunkSizeMin});
+    }
+    if (caught) node.core.on_fetch_end(peer(2), node.net.fetches.at(2), {transfer::ChunkOutcome::bad_link});
+    for (int step = 0; step < 100 && node.origin.receiver == nullptr; ++step) node.pass(100ms);
+    REQUIRE(node.origin.offsets == std::vector<std::uint64_t>{2 * kChunkSizeMin});
+
+    (void)node.origin.receiver->on_bytes(blob.chunk(2));
+    node.pass(100ms);
+    CHECK(node.origin.offsets.size() == (given == &forged ? 2 : 1));
+    if (given == &blob) node.origin.at += kChunkSizeMin;
+    CHECK(node.origin.send(blob.data));
+    node.pass(100ms);
+    REQUIRE(node.ended);
+    CHECK(*node.ended);
 }
 
 TEST_CASE("a node has a share of a registry's rate as long as it fetches from there, and no longer") {
