@@ -1,6 +1,7 @@
 // Who reads a blob while it arrives: each is told how far it is here and proven, and cut off when that proves wrong.
 #include <algorithm>
 
+#include "base/log.h"
 #include "node/downloads/downloads.h"
 
 namespace fastreg::node {
@@ -152,6 +153,8 @@ void Downloads::cut_streams(const transfer::Unverify& action, const ChunkGrid& g
             return grid.offset_of(c) < ready && grid.offset_of(c) + grid.size_of(c) > begin;
         });
         if (!given) continue;
+        log::warn("blob.body_cut", {{"digest", action.digest.brief()}, {"given", ready - begin},
+                                    {"why", "its chunks came by a chain that proved wrong"}});
         const auto taken = take_stream(id);
         std::erase(download.streams, id);
         parts_.transfer.drop_reader(parts_.now(), action.digest, id, parts_.transfer_out);
