@@ -26,8 +26,10 @@ def together(*pulls):
     ends, begin = [], time.monotonic()
 
     def pull(node, layer, path):
-        equal(digest_of(node.get(path).body), digest_of(layer), path)
-        ends.append(time.monotonic() - begin)
+        body = node.get(path).body
+        took = time.monotonic() - begin  # without the check, which a busy machine needs seconds for
+        check(body == layer, f"{path}: other bytes")
+        ends.append(took)
     threads = [threading.Thread(target=pull, args=words) for words in pulls]
     for thread in threads:
         thread.start()
