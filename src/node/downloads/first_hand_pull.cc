@@ -115,6 +115,12 @@ void FirstHand::Pull::on_not_stored(store::ChunkOutcome outcome, int os_errno) {
         const std::string what = "storing " + digest_.str() + " as it comes from upstream";
         return owner_.events_.no_room(digest_, {code, os_errno, what});
     }
+    // Forged chunks may have landed after they were given up. They say nothing against those in front of them.
+    auto strays = partial ? partial->unlike(parts_.transfer.links(digest_)) : std::vector<ChunkIndex>{};
+    if (!strays.empty()) {
+        partial = nullptr;  // opened() brings one without them
+        return parts_.transfer.on_unlike(parts_.now(), digest_, std::move(strays), parts_.transfer_out);
+    }
     if (!alone && has_second_hand()) return begin_anew();
     // Which of its chunks are wrong nobody can say: the next pull begins anew.
     if (beside) owner_.wrong_.put(digest_, true);

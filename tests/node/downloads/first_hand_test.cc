@@ -118,6 +118,33 @@ TEST_CASE("who goes on behind a member's chunks begins anew as soon as the regis
     CHECK(*node.ended);
 }
 
+TEST_CASE("a forged chunk that landed after it was given up costs a fetcher that chunk, and no client its body") {
+    // It began anew when it got there, and cut the second try of a client that had true bytes only.
+    Puller node;
+    const auto blob = store::make_blob(8 * kChunkSizeMin, 4);
+    const auto forged = store::make_blob(8 * kChunkSizeMin, 5);
+    meet(node.core, 2);
+    node.core.downloads().first_hand().found_at(blob.digest, {&node.origin, "library/app", false});
+    node.core.downloads().acquire(blob.digest, blob.data.size(), false, peer(2), [](const Status&) {});
+    BodyReader reader;
+    reader.open(node.core, blob.digest, blob.data.size(), 0, blob.data.size());
+    node.core.on_transfer(peer(2), wire::Map{.digest = blob.digest, .size = blob.data.size(), .complete = true});
+    const ByteView links = blob.chain.bytes();
+    node.core.on_transfer(peer(2), wire::ChainPage{blob.digest, blob.data.size(), 0, {links.begin(), links.end()}});
+    node.disk.store->open_partial(blob.digest, blob.data.size(), [&](auto partial) {
+        const auto late = store::ChunkLanding::create(*partial, 5, forged.link(5), forged.link(6));
+        node.disk.store->land(*late, 0, store::make_block(forged.chunk(5)), {}, [](auto) {});
+    });
+    for (int step = 0; step < 100 && !reader.done; ++step) {
+        if (node.origin.receiver != nullptr) (void)node.origin.send(blob.data);
+        node.pass(100ms);
+    }
+    CHECK(node.origin.offsets == std::vector<std::uint64_t>{0, 4 * kChunkSizeMin});
+    CHECK_FALSE(reader.failed);
+    reader.take(node.core);
+    CHECK(reader.bytes == blob.data);
+}
+
 TEST_CASE("a node has a share of a registry's rate as long as it fetches from there, and no longer") {
     Puller node;
     node.origin.rate = 50U << 20U;
