@@ -8,9 +8,11 @@ import collections
 import hashlib
 import http.client
 import os
+import pathlib
 import re
 import socket
 import subprocess
+import sys
 import tempfile
 import threading
 import time
@@ -20,6 +22,7 @@ import rig
 
 BURST = "64kb"
 BUSY = 0.70  # above this share of the processors a run tells of the machine, not of the mesh
+WARNINGS = 80  # lines of the logs that a run which fails shows
 
 
 class Blob(collections.namedtuple("Blob", "url digest data")):
@@ -51,8 +54,18 @@ class Swarm:
             raise
         return self
 
-    def __exit__(self, *_):
-        self.rig.__exit__()
+    def __exit__(self, _kind=None, error=None, _trace=None):
+        try:
+            if isinstance(error, RuntimeError):
+                print("\n".join(["The last warnings of the nodes:", *self.warnings()[-WARNINGS:]]), file=sys.stderr)
+        finally:
+            self.rig.__exit__()
+
+    def warnings(self):
+        """Of all nodes by time, each behind the name of its node: the logs go with the rig."""
+        lines = [(line, path.stem) for path in pathlib.Path(self.rig.root).glob("n*.log")
+                 for line in path.read_text(errors="replace").splitlines() if re.match(r"\S+ (warn|error) ", line)]
+        return [f"{node:4} {line}" for line, node in sorted(lines)]
 
     @staticmethod
     def address(number):
