@@ -47,7 +47,8 @@ void FirstHand::Pull::begin() {
     }
     const ChunkIndex here = partial->map().first_missing();
     if (rests()) return fetch_from(here);  // when that is over
-    if (here > fetched_ && (heard_.empty() || refutes_members(here - 1))) {  // or others have taken their place
+    // Once: below they become its own links. Again only if chunks of another chain have replaced those since.
+    if (here > fetched_ && (heard_.empty() || refutes_members(here - 1))) {
         const ByteView links = parts_.transfer.links_of_chunks(digest_);
         heard_.assign(links.begin(), links.end());
     }
