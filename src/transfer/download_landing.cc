@@ -116,6 +116,19 @@ bool Download::on_chunk(Instant now, const NodeId& from, RequestId id, const Chu
     return true;
 }
 
+/// No chunk may be in the file and not be known here: it would outlive its chain (docs/decisions/0038).
+bool Download::on_late_chunk(Instant now, const NodeId& from, ChunkIndex chunk, ByteView start, ByteView end,
+                             Outbox& out) {
+    if (over_ || !opened_ || window_ > 0 || have_.has(chunk) || limbo_.has(chunk)) return false;
+    if (trust_.usable(chunk) && std::ranges::equal(trust_.start_of(chunk), start) &&
+        std::ranges::equal(trust_.end_of(chunk), end)) {
+        on_stored(now, from, chunk, out);
+    } else {
+        on_unlike({chunk}, out);
+    }
+    return true;
+}
+
 /// Each chunk under way would meet the same end: all are given up until the driver knows where to put them.
 void Download::on_not_stored(Error error, Outbox& out) {
     while (!requests_.all().empty()) cancel_request(requests_.all().front(), out);

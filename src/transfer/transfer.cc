@@ -201,6 +201,17 @@ bool Transfer::on_chunk(Instant now, NodeId from, RequestId request, const Diges
     return awaited;
 }
 
+void Transfer::on_late_chunk(Instant now, NodeId from, const Digest& digest, ChunkIndex chunk, ByteView start,
+                             ByteView end, Outbox& out) {
+    const std::size_t begin = out.size();
+    Download* download = impl_->find(digest);
+    if (download == nullptr || !download->on_late_chunk(now, from, chunk, start, end, out)) return;
+    if (download->has(chunk)) impl_->seeder.on_second_hand(digest, chunk);
+    impl_->wake_all();
+    impl_->settle(now, *download, out);
+    impl_->keep_chains(out, begin);
+}
+
 void Transfer::on_unlike(Instant now, const Digest& digest, std::vector<ChunkIndex> chunks, Outbox& out) {
     Download* download = impl_->find(digest);
     if (download == nullptr) return;

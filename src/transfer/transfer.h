@@ -144,6 +144,10 @@ class Transfer {
     /// has ended.
     bool on_chunk(Instant now, NodeId from, RequestId request, const Digest& digest, ChunkIndex chunk,
                   const ChunkEnd& end, Outbox& out);
+    /// After on_chunk() said false of one that was stored all the same, between the links `start` and `end`. It counts
+    /// as any other if those are the adopted ones, and else is to leave the partial file (Unverify).
+    void on_late_chunk(Instant now, NodeId from, const Digest& digest, ChunkIndex chunk, ByteView start, ByteView end,
+                       Outbox& out);
     /// After `other_links`: chunks in the partial file that were verified under other links than links(), such as those
     /// of a liar that has gone. They come again.
     void on_unlike(Instant now, const Digest& digest, std::vector<ChunkIndex> chunks, Outbox& out);

@@ -89,6 +89,32 @@ TEST_CASE_FIXTURE(TwoChains, "a whole chain of which nobody has the last chunk i
     CHECK(goes_by(forged));
 }
 
+TEST_CASE_FIXTURE(TwoChains, "a chunk that lands after it was given up goes with its chain") {
+    // It stayed in the file, unknown. A fetcher met it, began anew, and cut a body that had only true bytes.
+    for (const unsigned n : {1U, 2U}) has(n, 15);
+    for (const unsigned n : {1U, 2U}) answer_chain(n, first(15, forged));
+    const FetchChunk late = all<FetchChunk>().at(0);
+    has(static_cast<unsigned>(late.from.bytes[0]), 0);
+    const auto lands = [&] {
+        REQUIRE_FALSE(core.on_chunk(now, late.from, late.request, digest, late.chunk, {ChunkOutcome::stored}, out));
+        core.on_late_chunk(now, late.from, digest, late.chunk, late.start_link, late.end_link, out);
+    };
+    const auto chain_goes = [&] { core.on_first_hand(now, digest, 0, Bytes(truth.begin(), truth.begin() + 32), out); };
+    SUBCASE("before that is dropped: until then it counts") {
+        lands();
+        CHECK(core.readable(digest, late.chunk));
+        CHECK(all<Unverify>().empty());
+        chain_goes();
+    }
+    SUBCASE("after that was dropped") {
+        chain_goes();
+        REQUIRE(late.chunk != 0);
+        lands();
+    }
+    REQUIRE(all<Unverify>().size() == 1);
+    CHECK(all<Unverify>()[0].chunks == std::vector{late.chunk});
+}
+
 TEST_CASE_FIXTURE(TwoChains, "who has caught the forger and taken another chain does not go back for the deceived") {
     // The new chain counted as stalled from its first moment. At 28 nodes six clients had their bodies cut twice.
     catch_forger();

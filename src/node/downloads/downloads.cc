@@ -185,12 +185,21 @@ void Downloads::on_fetch_end(NodeId from, RequestId request, const transfer::Chu
         }
     }
     if (!awaited || end.outcome != transfer::ChunkOutcome::stored) tidy(digest, chunk);
+    if (!awaited && end.outcome == transfer::ChunkOutcome::stored) tell_late_chunk(from, digest, chunk);
     if (awaited && end.outcome == transfer::ChunkOutcome::other_links) compare_links(digest);
     parts_.drain();
 }
 
-/// Chunks may be here that the transfer core knows nothing of, or knows under other links than they came with: those of
-/// a pull before this one, and those that landed after they had been given up.
+void Downloads::tell_late_chunk(const NodeId& from, const Digest& digest, ChunkIndex chunk) {
+    const auto at = downloads_.find(digest);
+    if (at == downloads_.end() || !at->second.partial || !at->second.partial->map().has(chunk)) return;
+    const store::Partial& partial = *at->second.partial;
+    const ByteView end = partial.grid().is_last(chunk) ? ByteView{} : partial.link_before(chunk + 1);
+    parts_.transfer.on_late_chunk(parts_.now(), from, digest, chunk, partial.link_before(chunk), end,
+                                  parts_.transfer_out);
+}
+
+/// Chunks of a pull before this one may have come with other links than the transfer core goes by now.
 void Downloads::compare_links(const Digest& digest) {
     const auto at = downloads_.find(digest);
     if (at == downloads_.end() || !at->second.partial) return;

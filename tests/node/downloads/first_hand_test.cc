@@ -145,6 +145,35 @@ TEST_CASE("a forged chunk that landed after it was given up costs a fetcher that
     CHECK(reader.bytes == blob.data);
 }
 
+TEST_CASE("a forged chunk that lands after its forger was caught is not kept") {
+    // No true link was known that far when the node's own fetch met it, so that began anew and cut a second try.
+    Puller node;
+    const auto blob = store::make_blob(8 * kChunkSizeMin, 4);
+    const auto forged = store::make_blob(8 * kChunkSizeMin, 5);
+    meet(node.core, 2);
+    node.core.downloads().first_hand().found_at(blob.digest, {&node.origin, "library/app", false});
+    node.core.downloads().acquire(blob.digest, blob.data.size(), false, peer(2), [](const Status&) {});
+    BodyReader reader;
+    reader.open(node.core, blob.digest, blob.data.size(), 0, blob.data.size());
+    node.core.on_transfer(peer(2), wire::Map{.digest = blob.digest, .size = blob.data.size(), .complete = true});
+    const ByteView links = forged.chain.bytes();
+    node.core.on_transfer(peer(2), wire::ChainPage{blob.digest, blob.data.size(), 0, {links.begin(), links.end()}});
+    node.core.on_fetch_end(peer(2), node.net.fetches.at(0), {transfer::ChunkOutcome::bad_link});
+    node.disk.store->open_partial(blob.digest, blob.data.size(), [&](auto partial) {
+        const auto late = store::ChunkLanding::create(*partial, 3, forged.link(3), forged.link(4));
+        node.disk.store->land(*late, 0, store::make_block(forged.chunk(3)), {}, [](auto) {});
+    });
+    node.core.on_fetch_end(peer(2), node.net.fetches.at(3), {transfer::ChunkOutcome::stored, kChunkSizeMin});
+    for (int step = 0; step < 100 && !reader.done; ++step) {
+        if (node.origin.receiver != nullptr) (void)node.origin.send(blob.data);
+        node.pass(100ms);
+    }
+    CHECK(node.origin.offsets == std::vector<std::uint64_t>{0});
+    CHECK_FALSE(reader.failed);
+    reader.take(node.core);
+    CHECK(reader.bytes == blob.data);
+}
+
 TEST_CASE("a node has a share of a registry's rate as long as it fetches from there, and no longer") {
     Puller node;
     node.origin.rate = 50U << 20U;
