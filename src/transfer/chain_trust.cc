@@ -93,6 +93,11 @@ void ChainTrust::on_withdrawn(const NodeId& giver) {
     if (const auto gave = givers_.find(giver); gave != givers_.end()) gave->second = false;
 }
 
+void ChainTrust::make_room(const std::function<bool(const NodeId&)>& may_tell_more) {
+    std::erase_if(claims_,
+                  [&](const Claim& claim) { return starts_with(adopted_, claim.links) && !may_tell_more(claim.giver); });
+}
+
 std::size_t ChainTrust::known_from(const NodeId& giver, bool authority) const {
     const auto claim = std::ranges::find(claims_, giver, &Claim::giver);
     return claim == claims_.end() || (authority && !claim->authority) ? 0 : claim->links.size();

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <vector>
@@ -38,6 +39,8 @@ class ChainTrust {
     [[nodiscard]] bool may_give(const NodeId& giver, bool authority) const;
     /// False when the links of another node that only passes them on would push out those of an earlier one.
     [[nodiscard]] bool has_room() const { return claims_.size() < kClaimsMax; }
+    /// Frees the places of claims that have nothing but adopted links, where their givers have no more to tell.
+    void make_room(const std::function<bool(const NodeId&)>& may_tell_more);
     /// Chunks before this index can be checked; the grid's count when the chain is whole.
     [[nodiscard]] ChunkIndex usable_end() const;
     [[nodiscard]] bool usable(ChunkIndex chunk) const { return chunk < usable_end(); }

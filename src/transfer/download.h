@@ -228,6 +228,10 @@ class Download {
 
     // download_chain.cc
     void ask_for_chain(Instant now, Outbox& out);
+    /// It has a chunk beyond the adopted links.
+    [[nodiscard]] bool has_more_links(const Neighbour& neighbour) const;
+    void note_missing_links(Instant now);
+    [[nodiscard]] Duration links_within() const { return context_.silent_after() / 2; }
     [[nodiscard]] bool at_dead_end(Instant now) const;
     [[nodiscard]] bool goes_by_old_chain(const Neighbour& neighbour) const;
     void ask_who_withdrew(Instant now, Outbox& out);
@@ -329,6 +333,8 @@ class Download {
     std::map<NodeId, unsigned> damaged_;          // failed checksums by sender
     std::set<NodeId> doubted_givers_;             // of the chain that was set aside last, with a chunk against it
     Instant chain_aside_at_{};
+    Instant links_due_ = Instant::never();        // while a neighbour has more than are adopted
+    ChunkIndex links_seen_ = 0;                   // usable chunks, when that was last looked at
     ChunkMap limbo_;  // verified under a chain that was dropped
     Bytes limbo_links_;
     bool chain_taken_again_ = false;  // the adopted links are those that were dropped last

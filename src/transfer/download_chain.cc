@@ -66,9 +66,20 @@ void Download::on_chain_page(Instant now, const NodeId& from, const wire::ChainP
 void Download::ask_for_chain(Instant now, Outbox& out) {
     if (!size_ || over_) return;
     if (trust_.whole()) return ask_who_withdrew(now, out);
+    note_missing_links(now);
+    const bool overdue = now >= links_due_;
+    const auto given_up = [&](const Neighbour& neighbour) {
+        return overdue && neighbour.chain_asked != Instant::never() && now >= neighbour.chain_asked + links_within();
+    };
+    if (overdue && !trust_.has_room()) {
+        trust_.make_room([&](const NodeId& giver) {
+            const Neighbour* neighbour = swarm_.find(giver);
+            return neighbour != nullptr && has_more_links(*neighbour) && !given_up(*neighbour);
+        });
+    }
     std::size_t asked_authorities = 0;
     std::size_t asked_others = 0;
-    bool authority_is_late = false;
+    bool authority_is_late = overdue;
     std::vector<NodeId> authorities;
     std::vector<NodeId> others;
     // More voices than are kept would push each other out, and be asked from the start again, for ever.
@@ -78,14 +89,13 @@ void Download::ask_for_chain(Instant now, Outbox& out) {
         if (now < chain_aside_at_ + kChainStall && doubted_givers_.contains(node)) continue;  // others first
         if (neighbour.authority() && neighbour.owes_links(now, kChainWithin)) authority_is_late = true;
         if (neighbour.chain_asked != Instant::never() && now < neighbour.chain_asked + kChainWithin) {
-            ++(neighbour.authority() ? asked_authorities : asked_others);
+            if (!given_up(neighbour)) ++(neighbour.authority() ? asked_authorities : asked_others);
             continue;
         }
         const std::size_t known = trust_.known_from(node, neighbour.authority());
         if (now < neighbour.chain_retry || known >= trust_.whole_size()) continue;
         if (known == 0 && !hears_more && !neighbour.authority()) continue;
-        const ChunkIndex beyond = neighbour.has.first_set(trust_.usable_end());
-        const bool wanted = beyond < grid_.count() || limbo_.set_count() != 0 || complete();
+        const bool wanted = has_more_links(neighbour) || limbo_.set_count() != 0 || complete();
         if (!neighbour.complete && !wanted) continue;
         (neighbour.authority() ? authorities : others).push_back(node);
     }
@@ -103,6 +113,18 @@ void Download::ask_for_chain(Instant now, Outbox& out) {
         ask_one(others);
         ++asked_others;
     }
+}
+
+bool Download::has_more_links(const Neighbour& neighbour) const {
+    return neighbour.has.first_set(trust_.usable_end()) < grid_.count();
+}
+
+/// While the chain still grows, no chunk can be asked for without its links: who keeps them back is not waited for.
+void Download::note_missing_links(Instant now) {
+    const bool missing = std::ranges::any_of(swarm_.all(), [&](const auto& one) { return has_more_links(one.second); });
+    const bool came = std::exchange(links_seen_, trust_.usable_end()) != trust_.usable_end();
+    if (came || !missing) links_due_ = Instant::never();
+    if (missing) links_due_ = std::min(links_due_, now + links_within());
 }
 
 /// The chain is whole and hearsay, no chunk comes, and no registry tells this node. It may be forged if nobody has the

@@ -76,6 +76,7 @@ void Download::plan_wake(Instant now) {
     if (!fresh_.empty()) at(fresh_since_ + pacing_.have_batch(context_.options));
     at(next_lookup_);
     if (trust_.whole() && !trust_.givers().empty()) at(stored_at_ + kChainPause);
+    if (!trust_.whole()) at(links_due_);
     at(swarm_.next_dial(context_.options));
     for (const auto& [node, neighbour] : swarm_.all()) {
         if (!neighbour.answered) at(neighbour.since + kAnswerWithin);

@@ -115,6 +115,28 @@ TEST_CASE_FIXTURE(TwoChains, "a chunk that lands after it was given up goes with
     CHECK(all<Unverify>()[0].chunks == std::vector{late.chunk});
 }
 
+TEST_CASE_FIXTURE(TwoChains, "links that neighbours have are not waited for from those that have no more to give") {
+    // These held all places for claims, and nobody else was asked for 2 s.
+    for (const unsigned n : {1U, 2U, 3U}) {
+        has(n, 2 * n);
+        has(4, 2 * n);
+        for (const unsigned giver : {n, 4U, n}) answer_chain(giver, first(2 * n, truth));
+        finish();
+        std::erase_if(out, [](const Action& action) { return std::holds_alternative<FetchChunk>(action); });
+    }
+    REQUIRE(core.links(digest).size() == 6 * 32);
+    out.clear();
+    SUBCASE("they are behind, too") {}
+    SUBCASE("one has more, and does not answer") { has(4, 8); }
+    SUBCASE("a fetcher does not answer") { has(9, 8, true); }
+    for (const unsigned n : {5U, 6U}) has(n, 8);
+    wait(199ms);
+    CHECK_FALSE(asked_for_links(5));  // each new voice is heard from the first link on
+    wait(1ms);
+    for (const unsigned n : {5U, 6U}) answer_chain(n, first(8, truth));
+    CHECK(core.links(digest).size() == 8 * 32);
+}
+
 TEST_CASE_FIXTURE(TwoChains, "who has caught the forger and taken another chain does not go back for the deceived") {
     // The new chain counted as stalled from its first moment. At 28 nodes six clients had their bodies cut twice.
     catch_forger();
