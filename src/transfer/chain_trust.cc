@@ -94,8 +94,9 @@ void ChainTrust::on_withdrawn(const NodeId& giver) {
 }
 
 void ChainTrust::make_room(const std::function<bool(const NodeId&)>& may_tell_more) {
-    std::erase_if(claims_,
-                  [&](const Claim& claim) { return starts_with(adopted_, claim.links) && !may_tell_more(claim.giver); });
+    std::erase_if(claims_, [&](const Claim& claim) {
+        return starts_with(adopted_, claim.links) && !may_tell_more(claim.giver);
+    });
 }
 
 std::size_t ChainTrust::known_from(const NodeId& giver, bool authority) const {

@@ -18,6 +18,7 @@
 #include "transfer/second_copies.h"
 #include "transfer/swarm.h"
 #include "transfer/transfer.h"
+#include "transfer/urgent_window.h"
 #include "transfer/zone_share.h"
 
 namespace fastreg::transfer {
@@ -172,8 +173,6 @@ class Download {
     [[nodiscard]] std::vector<Choice> offering_sources(Instant now);
     /// It offers each chunk once, and has offered and refused nothing to this node for a while.
     [[nodiscard]] bool quiet(Instant now, const NodeId& node, const Neighbour& source) const;
-    /// No downloader among the neighbours has one of the chunks right before it, so that it is not offered soon.
-    [[nodiscard]] bool out_of_turn(ChunkIndex chunk) const;
     /// Whom to ask for the chunk that a reader waits for and none of choices() has: a whole copy that offers others.
     [[nodiscard]] std::optional<NodeId> source_for_reader(Instant now, ChunkIndex head);
     bool take_offer(Instant now, Outbox& out);
@@ -302,6 +301,7 @@ class Download {
     Requests requests_;
     Pacing pacing_;
     SecondCopies second_copies_;
+    UrgentWindow urgent_;
     Duration round_trip_;
     std::map<ReaderId, Reader> readers_;
 
@@ -326,7 +326,6 @@ class Download {
 
     std::vector<ChunkIndex> fresh_;  // verified, not yet announced
     Instant fresh_since_ = Instant::never();
-    std::map<ChunkIndex, Instant> awaited_;       // by a reader, since no neighbour could be asked for it
     std::map<NodeId, ChunkIndex> suspects_;       // who sent what did not hold, under this chain
     std::map<NodeId, Dissent> dissent_;           // under this chain, too
     std::optional<ChunkIndex> deciding_;          // of the last dissent

@@ -163,7 +163,7 @@ void Download::on_stored(Instant now, const NodeId& from, ChunkIndex chunk, Outb
     trust_.forget_objections();
     picker_.close(chunk);
     limbo_.clear(chunk);
-    awaited_.erase(chunk);
+    urgent_.on_stored(chunk);
     if (!trust_.givers().contains(from)) warn_suspects(chunk, out);
     for (bool found = true; found;) {
         found = false;

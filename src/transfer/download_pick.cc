@@ -9,7 +9,6 @@ namespace {
 
 constexpr double kStaleCost = 64;
 constexpr Duration kOffersQuiet = 500ms;
-constexpr ChunkIndex kNear = 16;  // chunks: what is offered soon is waited for
 
 }  // namespace
 
@@ -73,20 +72,9 @@ bool Download::quiet(Instant now, const NodeId& node, const Neighbour& source) c
     return now >= std::max(source.quiet_since, context_.peer(node).refused_at()) + kOffersQuiet;
 }
 
-bool Download::out_of_turn(ChunkIndex chunk) const {
-    while (chunk > 0 && have_.has(chunk - 1)) --chunk;  // neighbours have what was passed on from here
-    if (chunk < kNear) return false;
-    return std::ranges::none_of(swarm_.all(), [&](const auto& entry) {
-        const Neighbour& neighbour = entry.second;
-        return neighbour.answered && !neighbour.complete && neighbour.has.first_set(chunk - kNear) < chunk;
-    });
-}
-
 std::optional<NodeId> Download::source_for_reader(Instant now, ChunkIndex head) {
-    const bool alone = out_of_turn(head);
-    // In a large swarm every reader's next chunk is a few hops away, and each second copy that the source sends is a
-    // chunk's time for all nodes. So it is asked only for a chunk that does not come.
-    const bool overdue = now >= awaited_.try_emplace(head, now).first->second + kOffersQuiet;
+    const bool alone = UrgentWindow::out_of_turn(head, have_, swarm_);
+    const bool overdue = urgent_.is_overdue(now, head);
     for (const auto& [node, neighbour] : swarm_.all()) {
         if (!neighbour.offering || !neighbour.has.has(head) || requests_.asked(node, head)) continue;
         const Peer& peer = context_.peer(node);
@@ -136,16 +124,14 @@ bool Download::take_offer(Instant now, Outbox& out) {
 }
 
 bool Download::ask_window(Instant now, const std::vector<Choice>& peers, Outbox& out) {
-    // At most one request at a time is driven by readers: more makes a swarm convoy on one chunk.
-    const auto driven = std::ranges::count_if(
-        requests_.all(), [](const Request& r) { return r.window && r.at_peer && !r.abandoned; });
-    if (driven != 0) return false;
+    if (!UrgentWindow::has_room(requests_)) return false;
     for (const ChunkIndex head : heads()) {
-        const ChunkIndex end = std::min(head + context_.options.window, trust_.usable_end());
-        for (ChunkIndex chunk = head; chunk < end; ++chunk) {
+        const ChunkPicker::Range window = UrgentWindow::chunks(head, trust_.usable_end(), context_.options);
+        for (ChunkIndex chunk = window.first; chunk < window.end; ++chunk) {
             if (!picker_.is_open(chunk)) continue;
             auto with = std::ranges::find_if(peers, [&](const Choice& c) { return gives(*c.neighbour, chunk); });
-            if (with == peers.end() && chunk == head && swarm_.far_count() > 0 && out_of_turn(head)) {
+            if (with == peers.end() && chunk == head && swarm_.far_count() > 0 &&
+                UrgentWindow::out_of_turn(head, have_, swarm_)) {
                 with = std::ranges::find_if(peers, [&](const Choice& c) { return c.neighbour->has.has(chunk); });
             }
             std::optional<NodeId> source;

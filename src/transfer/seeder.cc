@@ -7,7 +7,6 @@ namespace fastreg::transfer {
 namespace {
 
 constexpr Duration kLeechIdle = 60s;
-constexpr std::uint32_t kSharesMax = 64;  // of a blob's chunks, each offered by one whole copy; or by several
 
 }  // namespace
 
@@ -26,7 +25,7 @@ Seeder::Seed& Seeder::seed_for(Instant now, const Digest& digest, std::uint64_t 
     Seed& seed = seeds_[digest];
     seed.grid = ChunkGrid(size);
     seed.here = ChunkMap(seed.grid.count(), true);
-    seed.given = ChunkMap(seed.grid.count());
+    seed.first_copies = FirstCopies(seed.grid.count());
     seed.used = now;
     return seed;
 }
@@ -60,8 +59,7 @@ void Seeder::on_first_hand(Instant now, const Digest& digest, const ChunkMap& ha
 /// Else all chunks would count as given, and the true ones be offered to nobody.
 void Seeder::on_refuted(Seed& seed) {
     seed.refuted = true;
-    seed.watched.clear();
-    seed.given = ChunkMap(seed.grid.count());
+    seed.first_copies.on_refuted();
     for (auto& [node, leech] : seed.leeches) {
         close_offers(seed, node, {}, false);
         note_map(seed, node, leech, ChunkMap(leech.has));
@@ -72,7 +70,7 @@ void Seeder::on_second_hand(const Digest& digest, ChunkIndex chunk) {
     const auto it = seeds_.find(digest);
     if (it == seeds_.end() || chunk >= it->second.grid.count()) return;
     it->second.here.set(chunk);
-    it->second.given.set(chunk);
+    it->second.first_copies.on_given(chunk);
 }
 
 void Seeder::on_neighbour(const Digest& digest, const NodeId& node, const Neighbour& neighbour, bool anew,
@@ -124,10 +122,7 @@ void Seeder::on_interest(Instant now, const NodeId& from, const wire::Interest& 
         seed.leeches[from].has = ChunkMap(seed.grid.count());
     }
     seed.leeches[from].hear(now);
-    if (const std::uint32_t seeds = std::min(message.seeds, kSharesMax); seeds >= seed.seeds) {
-        seed.seeds = seeds;
-        seed.place = message.place % seeds;
-    }
+    seed.first_copies.on_place(message.seeds, message.place);
     send_map(from, message.digest, seed, out);
     consider_offering(message.digest, seed, out);
     pump(now, message.digest, seed, out);
@@ -137,8 +132,7 @@ void Seeder::on_interest(Instant now, const NodeId& from, const wire::Interest& 
 void Seeder::begin_anew(Seed& seed) {
     seed.pass_over = false;
     seed.newcomers = 0;
-    seed.seeds = 1;
-    seed.place = 0;
+    seed.first_copies.forget_place();
 }
 
 void Seeder::send_map(const NodeId& to, const Digest& digest, const Seed& seed, Outbox& out) {
@@ -156,19 +150,11 @@ void Seeder::send_map(const NodeId& to, const Digest& digest, const Seed& seed, 
 
 void Seeder::note_copy(Seed& seed, Leech& leech, ChunkIndex chunk) {
     if (leech.deceived || chunk >= leech.has.count() || !leech.has.set(chunk)) return;
-    if (!seed.offering) return;
-    if (seed.copies[chunk] < UINT16_MAX) ++seed.copies[chunk];
-    // Who is ahead of the others has not got it from this crowd, and may give it to nobody (docs/decisions/0037).
-    const bool ahead = leech.has.set_count() > seed.given.set_count();
-    if (seed.most_have(chunk) || (!ahead && !seed.is_own_share(chunk))) seed.given.set(chunk);
+    if (seed.offering) seed.first_copies.on_copy(chunk, seed.leeches.size(), leech.has.set_count());
 }
 
 void Seeder::forget_copy(Seed& seed, Leech& leech, ChunkIndex chunk) {
-    if (!leech.has.has(chunk)) return;
-    leech.has.clear(chunk);
-    if (!seed.offering || seed.copies[chunk] == 0) return;
-    // It may never have left this node: what a deceived one had of it was forged.
-    if (--seed.copies[chunk] == 0) seed.given.clear(chunk);
+    if (leech.has.clear(chunk) && seed.offering) seed.first_copies.on_copy_gone(chunk);
 }
 
 void Seeder::note_map(Seed& seed, const NodeId& node, Leech& leech, const ChunkMap& has) {

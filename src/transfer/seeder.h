@@ -1,7 +1,8 @@
 // The blobs that are whole here, or come from a registry to here first, and the nodes that download them from us.
 // While at least two do, each chunk is offered once, in index order, round robin, so that the first copies go to
 // different nodes; several whole copies share the chunks out. Afterwards this node is a source like any other. Blobs
-// take turns at the few offers that the uplink has room for. Inside the core only.
+// take turns at the few offers that the uplink has room for. Which chunk, to whom last, how many and for how long is
+// decided in first_copies.h, keepers.h and offer_pace.h. Inside the core only.
 #pragma once
 
 #include <cstdint>
@@ -12,6 +13,8 @@
 #include "base/chunk_map.h"
 #include "base/grid.h"
 #include "transfer/context.h"
+#include "transfer/first_copies.h"
+#include "transfer/offer_pace.h"
 #include "transfer/swarm.h"
 
 namespace fastreg::transfer {
@@ -79,11 +82,6 @@ class Seeder {
         bool served = false;
         bool ignored = false;  // for longer than a node takes to ask: it fills no place until that one does
     };
-    struct Given {
-        ChunkIndex chunk = 0;
-        NodeId to;
-        Instant at;
-    };
     struct Seed {
         ChunkGrid grid;
         ChunkMap here;  // all, unless it comes from a registry
@@ -93,26 +91,12 @@ class Seeder {
         bool pass_over = false;
         bool refuted = false;       // the registry's bytes did not fit what members had given, and all came anew
         std::size_t newcomers = 0;  // since then
-        std::uint32_t seeds = 1;  // whole copies that downloaders know of
-        std::uint32_t place = 0;  // of this one among them
-        ChunkMap given;           // offered, served, or among the leeches: see note_copy()
-        std::vector<std::uint16_t> copies;
-        std::deque<Given> watched;  // served, and maybe never passed on
+        FirstCopies first_copies;
         std::vector<OpenOffer> open;
         bool in_line = false;  // it may have something to offer, and there is no room
         Instant came{};        // a chunk from the registry, the last time
         Instant look_again = Instant::never();  // when nobody can be offered anything now
         Instant used;
-
-        [[nodiscard]] bool is_own_share(ChunkIndex chunk) const { return chunk % seeds == place; }
-        [[nodiscard]] bool most_have(ChunkIndex chunk) const { return copies[chunk] > leeches.size() / 2; }
-    };
-    /// Of the offers of all blobs together.
-    struct Pace {
-        Digest first;           // that was offered; with another one after a pause all is measured anew
-        Instant arrived{};      // a chunk that was offered, the last time
-        Duration chunk_time{};  // from one such chunk to the next
-        Duration answer = Duration::max();  // the least from an offer to the request for its chunk
     };
 
     Seed& seed_for(Instant now, const Digest& digest, std::uint64_t size);
@@ -130,11 +114,8 @@ class Seeder {
     void consider_offering(const Digest& digest, Seed& seed, Outbox& out);
     /// Not `for_good`: it begins again with the next crowd.
     void end_pass(const Digest& digest, Seed& seed, bool for_good, Outbox& out);
-    [[nodiscard]] Duration slow_after() const;
     /// Each chunk has had its offer, and no other blob waits for its turn.
-    [[nodiscard]] bool all_offered(const Seed& seed) const { return line_.empty() && seed.given.full(); }
-    [[nodiscard]] Duration ask_within() const;
-    [[nodiscard]] Duration ignored_after() const;
+    [[nodiscard]] bool all_offered(const Seed& seed) const { return line_.empty() && seed.first_copies.all_given(); }
     [[nodiscard]] Instant lapses(const Seed& seed, const OpenOffer& offer) const;
     /// When one that was asked for is taken back, since its node has said nothing more.
     [[nodiscard]] Instant counts_as_lost(const Seed& seed, const OpenOffer& offer) const;
@@ -143,11 +124,6 @@ class Seeder {
     [[nodiscard]] std::size_t offers_that_wait(const Seed& seed) const;
     [[nodiscard]] bool may_offer(Instant now, const Seed& seed) const;
     [[nodiscard]] std::map<NodeId, Leech>::iterator next_leech(Instant now, Seed& seed) const;
-    [[nodiscard]] std::optional<ChunkIndex> next_chunk(Instant now, Seed& seed, const Leech& leech);
-    [[nodiscard]] bool is_keeper(const NodeId& node) const;
-    void note_spread(const NodeId& node, bool spread);
-    /// Its second copy goes out from here, and must not count as passed on by who had the first.
-    void note_kept(Seed& seed, ChunkIndex chunk);
     static void open_offer(Instant now, Seed& seed, const NodeId& to, Leech& leech, ChunkIndex chunk, bool asked);
     /// False when no neighbour can be offered anything now.
     bool offer_one(Instant now, const Digest& digest, Seed& seed, Outbox& out);
@@ -167,11 +143,10 @@ class Seeder {
     Context& context_;
     std::map<Digest, Seed> seeds_;
     std::deque<Digest> line_;  // of the seeds that are in_line
-    /// Chunks of any blob that a node had first and nobody got from it, less those that somebody did. Until no blob is
-    /// offered any more.
-    std::map<NodeId, int> kept_;
+    Keepers keepers_;          // until no blob is offered any more
     NodeId last_offered_;
-    Pace pace_;
+    Digest first_offered_;  // with another one after a pause the pace is measured anew
+    OfferPace pace_;
 };
 
 }  // namespace fastreg::transfer

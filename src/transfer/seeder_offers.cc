@@ -1,6 +1,5 @@
 // What the first holders of a blob do while a crowd wants it: each chunk goes out once, to different nodes.
 #include <algorithm>
-#include <cmath>
 #include <utility>
 
 #include "transfer/seeder.h"
@@ -9,28 +8,11 @@ namespace fastreg::transfer {
 namespace {
 
 constexpr ChunkIndex kWorthOffering = 8;  // chunks
-/// The study's; anything from 12 on is as good (docs/decisions/0012-numbers-of-the-transfer.md).
-constexpr int kReofferAfter = 27;  // chunk times
-constexpr int kKeeper = 2;         // of Seeder::kept_: others are offered chunks first
-constexpr int kKeeperMost = 8;
-constexpr ChunkIndex kLate = 16;   // chunks of each holder: readers wait for the first one that is missing
-constexpr int kLapseAfter = 16;    // chunk times
-constexpr Duration kLapseMin = 200ms;
-/// Of the time until it lapses. If an offer to a node that has stopped kept its place for all of that, chunks would
-/// leave more slowly, and the time would grow with that (docs/decisions/0032).
-constexpr int kIgnoredAfterOneIn = 4;
-constexpr int kArriveWithin = 64;  // chunk times
-constexpr Duration kArriveMin = 2s;
-constexpr Duration kArriveFirst = 30s;  // while nobody knows how long a chunk takes
-/// From then on a node that was given a chunk is slow: others may have it, too, and its offer fills no place.
-constexpr Duration kSlowMin = 500ms;
-constexpr Duration kSlowFirst = 5s;
 /// Offers whose chunk the kernel has, for each one that waits for it: they fill the way to the node and back.
 constexpr std::size_t kOnTheWay = 2;
 /// More offers that wait. With the usual 4 they leave 2 of the 8 upload slots to readers of other, small blobs.
 constexpr std::size_t kForSeveralBlobs = 2;
 constexpr std::size_t kOpenEach = 4;
-constexpr std::size_t kOffersMax = 32;
 constexpr Duration kNothingNew = 500ms;  // from the registry: until more comes this node is a source like any other
 
 }  // namespace
@@ -46,17 +28,15 @@ void Seeder::consider_offering(const Digest& digest, Seed& seed, Outbox& out) {
     if (seed.grid.count() < kWorthOffering || !crowd(seed)) return;
     seed.offering = true;
     if (context_.offering.empty()) {
-        if (pace_.first != digest) pace_ = {digest};
-        pace_.arrived = {};
-        kept_.clear();
+        if (std::exchange(first_offered_, digest) != digest) pace_ = {};
+        pace_.on_pause();
+        keepers_ = {};
     }
     context_.offering.insert(digest);
-    seed.given = ChunkMap(seed.grid.count());
-    seed.copies.assign(seed.grid.count(), 0);
+    seed.first_copies.begin_pass();
     for (auto& [node, leech] : seed.leeches) {
         for (ChunkIndex i = leech.has.first_set(); i < leech.has.count(); i = leech.has.first_set(i + 1)) {
-            ++seed.copies[i];
-            if (seed.most_have(i)) seed.given.set(i);  // what one has that came long before the others is new to them
+            seed.first_copies.on_old_copy(i, seed.leeches.size());
         }
         send_map(node, digest, seed, out);
     }
@@ -68,60 +48,41 @@ void Seeder::end_pass(const Digest& digest, Seed& seed, bool for_good, Outbox& o
     if (std::exchange(seed.in_line, false)) std::erase(line_, digest);
     seed.pass_over = for_good;
     seed.open.clear();
-    seed.watched.clear();
-    seed.copies.clear();
+    seed.first_copies.end_pass();
     for (auto& [node, leech] : seed.leeches) {
         leech.open = 0;
         send_map(node, digest, seed, out);
     }
 }
 
-Duration Seeder::slow_after() const {
-    if (pace_.chunk_time.count() == 0) return kSlowFirst;
-    return std::max<Duration>(kSlowMin, pace_.chunk_time * kLapseAfter);
-}
-
-Duration Seeder::ask_within() const { return std::max<Duration>(kLapseMin, pace_.chunk_time * kLapseAfter); }
-
-Duration Seeder::ignored_after() const {
-    const Duration most = ask_within();
-    return pace_.answer >= most / 2 ? most : std::max(most / kIgnoredAfterOneIn, pace_.answer * 2);
-}
-
 Instant Seeder::counts_as_ignored(const OpenOffer& offer) const {
-    return offer.asked || offer.ignored ? Instant::never() : offer.since + ignored_after();
+    return offer.asked || offer.ignored ? Instant::never() : offer.since + pace_.ignored_after();
 }
 
 /// The chunk of a busy node is often slow, too; but that one tells of other chunks meanwhile.
 Instant Seeder::counts_as_lost(const Seed& seed, const OpenOffer& offer) const {
     const auto leech = seed.leeches.find(offer.to);
-    if (!offer.asked || pace_.chunk_time.count() == 0 || leech == seed.leeches.end()) return Instant::never();
-    return std::max(offer.since, leech->second.seen) + slow_after() * 3 / 2;
+    const auto after = pace_.lost_after();
+    if (!offer.asked || !after || leech == seed.leeches.end()) return Instant::never();
+    return std::max(offer.since, leech->second.seen) + *after;
 }
 
 Instant Seeder::lapses(const Seed& seed, const OpenOffer& offer) const {
     // With nothing else to send, a second copy costs nothing.
-    if (!offer.asked) return offer.since + (all_offered(seed) ? ignored_after() : ask_within());
-    if (pace_.chunk_time.count() == 0) return offer.since + kArriveFirst;
-    const Instant latest = offer.since + std::max<Duration>(kArriveMin, pace_.chunk_time * kArriveWithin);
-    return std::min(latest, counts_as_lost(seed, offer));
+    if (!offer.asked) return offer.since + (all_offered(seed) ? pace_.ignored_after() : pace_.ask_within());
+    return std::min(offer.since + pace_.arrive_within(), counts_as_lost(seed, offer));
 }
 
 std::size_t Seeder::offers_that_wait(const Seed& seed) const {
     // What still comes from a registry takes a second round trip, for its link, and both queue behind those bytes.
     const std::size_t least = context_.options.offers_open * (seed.here.full() ? 1 : 2) +
                               (context_.offering.size() > 1 ? kForSeveralBlobs : 0);
-    if (pace_.chunk_time.count() == 0 || pace_.answer == Duration::max()) return least;
-    // On a long way more of them are needed for the next one to be asked for in time. Elsewhere they do harm: the more
-    // chunks leave at a time, the later is each one's first copy somewhere.
-    const double chunk_times = seconds_of(pace_.answer) / seconds_of(pace_.chunk_time);
-    const auto extra = static_cast<std::size_t>(std::round(2 * chunk_times));
-    return std::min(least + extra, std::max(least, kOffersMax));
+    return pace_.places(least);
 }
 
 bool Seeder::may_offer(Instant now, const Seed& seed) const {
     const std::size_t most = offers_that_wait(seed);
-    const Duration slow = slow_after();
+    const Duration slow = pace_.slow_after();
     // Of all blobs. With so many for each, requests would queue here until their nodes took this one for dead.
     std::size_t open = 0;
     std::size_t waiting = 0;
@@ -146,59 +107,14 @@ std::map<NodeId, Seeder::Leech>::iterator Seeder::next_leech(Instant now, Seed& 
         if (it == seed.leeches.end()) it = seed.leeches.begin();
         if (it->second.declined || it->second.open >= each || now < it->second.offer_from) continue;
         if (it->second.deceived || (it->second.mute && any_speaks)) continue;
-        if (!is_keeper(it->first)) return it;
+        if (!keepers_.contains(it->first)) return it;
         if (slow == seed.leeches.end()) slow = it;
     }
     return slow;
 }
 
-bool Seeder::is_keeper(const NodeId& node) const {
-    const auto kept = kept_.find(node);
-    return kept != kept_.end() && kept->second >= kKeeper;
-}
-
-void Seeder::note_spread(const NodeId& node, bool spread) {
-    int& kept = kept_[node];
-    kept = std::min(kept + (spread ? -1 : 1), kKeeperMost);
-    if (kept <= 0) kept_.erase(node);
-}
-
-void Seeder::note_kept(Seed& seed, ChunkIndex chunk) {
-    const auto given = std::ranges::find(seed.watched, chunk, &Given::chunk);
-    if (given == seed.watched.end()) return;
-    note_spread(given->to, false);
-    seed.watched.erase(given);
-}
-
-std::optional<ChunkIndex> Seeder::next_chunk(Instant now, Seed& seed, const Leech& leech) {
-    while (!seed.watched.empty() && pace_.chunk_time.count() > 0) {
-        const Given first = seed.watched.front();
-        if (now < first.at + pace_.chunk_time * kReofferAfter) break;
-        if (seed.copies[first.chunk] <= 1 && !leech.has.has(first.chunk)) {
-            seed.watched.pop_front();
-            note_spread(first.to, false);
-            return first.chunk;
-        }
-        if (seed.copies[first.chunk] <= 1) break;  // this one has it; another shall get it
-        note_spread(first.to, true);
-        seed.watched.pop_front();
-    }
-    std::optional<ChunkIndex> late;   // the first one that another complete holder should have given by now
-    std::optional<ChunkIndex> other;  // the last one: they give theirs from the first on
-    for (ChunkIndex i = seed.given.first_missing(); i < seed.given.count();
-         i = seed.given.first_missing(i + 1)) {
-        i = seed.here.first_set(i);
-        if (i >= seed.given.count()) break;
-        if (seed.given.has(i) || leech.has.has(i)) continue;
-        if (seed.is_own_share(i)) return late && i > *late + kLate * seed.seeds ? late : i;
-        if (!late) late = i;
-        other = i;
-    }
-    return other;
-}
-
 void Seeder::open_offer(Instant now, Seed& seed, const NodeId& to, Leech& leech, ChunkIndex chunk, bool asked) {
-    seed.given.set(chunk);
+    seed.first_copies.on_given(chunk);
     seed.open.push_back({.to = to, .chunk = chunk, .opened = now, .since = now, .asked = asked});
     ++leech.open;
 }
@@ -208,7 +124,7 @@ bool Seeder::offer_one(Instant now, const Digest& digest, Seed& seed, Outbox& ou
         const auto to = next_leech(now, seed);
         if (to == seed.leeches.end()) break;
         last_offered_ = to->first;
-        const auto chunk = next_chunk(now, seed, to->second);
+        const auto chunk = seed.first_copies.next(now, seed.here, to->second.has, pace_.pass_on_within(), keepers_);
         if (!chunk) continue;
         open_offer(now, seed, to->first, to->second, *chunk, false);
         context_.send(out, to->first, wire::Offer{digest, seed.grid.blob_size(), *chunk});
@@ -218,11 +134,12 @@ bool Seeder::offer_one(Instant now, const Digest& digest, Seed& seed, Outbox& ou
 }
 
 Instant Seeder::spreads_until(const Seed& seed) const {
-    return line_.empty() || seed.watched.empty() ? Instant{} : seed.watched.back().at + slow_after();
+    const auto taken = seed.first_copies.last_taken();
+    return line_.empty() || !taken ? Instant{} : *taken + pace_.slow_after();
 }
 
 void Seeder::on_nothing_to_offer(Instant now, const Digest& digest, Seed& seed, Outbox& out) {
-    if (all_offered(seed)) pace_.arrived = {};  // what arrives from now on tells nothing of the uplink
+    if (all_offered(seed)) pace_.on_pause();
     if (!seed.open.empty()) return;
     // Wait for the registry, and for those that let an offer lapse.
     seed.look_again = Instant::never();
@@ -231,7 +148,7 @@ void Seeder::on_nothing_to_offer(Instant now, const Digest& digest, Seed& seed, 
     };
     if (!seed.here.full()) wait_until(seed.came + kNothingNew);
     for (const auto& [node, leech] : seed.leeches) wait_until(leech.offer_from);
-    const bool full = seed.given.full();
+    const bool full = seed.first_copies.all_given();
     if (!full && seed.look_again != Instant::never()) return;
     if (now < spreads_until(seed)) {
         seed.look_again = spreads_until(seed);
@@ -244,7 +161,7 @@ void Seeder::pump(Instant now, const Digest& digest, Seed& seed, Outbox& out) {
     if (!seed.offering) return;
     if (crowd(seed)) {
         if (!std::exchange(seed.in_line, true)) line_.push_back(digest);
-        seed.look_again = now + kSlowMin;  // the blobs in front of it may be deleted
+        seed.look_again = now + OfferPace::kSlowMin;  // the blobs in front of it may be deleted
     } else {
         end_pass(digest, seed, false, out);  // the last one asks for itself
     }
@@ -272,15 +189,15 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const Digest& di
     if (seed.open.empty()) return seed.in_line || now < spreads_until(seed) ? Asked::elsewhere : Asked::freely;
     // With nothing else to send, a second copy costs nothing.
     const bool idle = all_offered(seed) && may_offer(now, seed);
-    const Duration to_pass_on = line_.empty() ? kSlowMin : slow_after();
-    const Instant fresh = now - (idle ? std::min(to_pass_on, ignored_after()) : to_pass_on);
+    const Duration to_pass_on = line_.empty() ? OfferPace::kSlowMin : pace_.slow_after();
+    const Instant fresh = now - (idle ? std::min(to_pass_on, pace_.ignored_after()) : to_pass_on);
     bool under_way = false;
     bool stuck = false;  // at a slow node
     for (OpenOffer& offer : seed.open) {
         if (offer.chunk != chunk) continue;
         if (offer.to == from && offer.served) return Asked::freely;  // what it got did not hold
         if (offer.to == from) {
-            if (!offer.asked) pace_.answer = std::min(pace_.answer, now - offer.since);
+            if (!offer.asked) pace_.on_answer(now - offer.since);
             offer.asked = true;
             offer.ignored = false;
             return Asked::offered;
@@ -288,14 +205,11 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const Digest& di
         (offer.since > fresh ? under_way : stuck) = true;
     }
     if (under_way || leech->second.open >= kOpenEach) return Asked::elsewhere;
-    const std::uint16_t copies = seed.copies[chunk];
     // Copies at nodes that do not pass them on are no other source for a reader that waits.
-    const bool passed_on = std::ranges::any_of(seed.watched, [&](const Given& given) {
-        return given.chunk == chunk && given.at > fresh;
-    });
-    if (copies > 0 && (!(urgent || idle) || passed_on)) return Asked::elsewhere;
+    const bool passed_on = seed.first_copies.taken_after(chunk, fresh);
+    if (seed.first_copies.copies(chunk) > 0 && (!(urgent || idle) || passed_on)) return Asked::elsewhere;
     if (!urgent && !stuck && !may_offer(now, seed)) return Asked::elsewhere;
-    if (copies == 1) note_kept(seed, chunk);
+    seed.first_copies.on_given_again(chunk, keepers_);
     open_offer(now, seed, from, leech->second, chunk, true);
     return Asked::offered;
 }
@@ -311,7 +225,7 @@ void Seeder::on_served(Instant now, const NodeId& to, const Digest& digest, Chun
         return pump(now, digest, seed, out);
     }
     // Who is no leech may not keep it, as in a trial: then it has still to be offered.
-    if (seed.leeches.contains(to)) seed.given.set(chunk);
+    if (seed.leeches.contains(to)) seed.first_copies.on_given(chunk);
     // The kernel has it, and may send it much later: the offer is over when the node says that it has the chunk.
     for (OpenOffer& offer : seed.open) {
         if (offer.to != to || offer.chunk != chunk || offer.served) continue;
@@ -327,15 +241,8 @@ void Seeder::on_arrived(Instant now, Seed& seed, const NodeId& at, ChunkIndex ch
         seed.open, [&](const OpenOffer& o) { return o.to == at && o.chunk == chunk; });
     if (offer == seed.open.end()) return;
     if (offer->asked) {  // else it had the chunk already
-        seed.watched.push_back({chunk, at, now});
-        // While offers are open the time between two that end is what a chunk takes this node's uplink. Before this one
-        // it may have waited for a registry.
-        if (pace_.arrived != Instant{}) {
-            const Duration took = now - std::max(pace_.arrived, offer->opened);
-            Duration& usual = pace_.chunk_time;
-            usual = usual.count() == 0 ? took : usual + (took - usual) / 8;
-        }
-        pace_.arrived = now;
+        seed.first_copies.watch(now, chunk, at);
+        pace_.on_arrived(now, offer->opened);
     }
     close_offers(seed, at, chunk, true);
 }
@@ -345,7 +252,7 @@ void Seeder::close_offers(Seed& seed, const NodeId& to, std::optional<ChunkIndex
         if (offer.to != to || (chunk && offer.chunk != *chunk)) return false;
         const auto leech = seed.leeches.find(to);
         if (!offer.served && leech != seed.leeches.end()) --leech->second.open;
-        if (!given && seed.copies[offer.chunk] == 0) seed.given.clear(offer.chunk);
+        if (!given) seed.first_copies.on_not_taken(offer.chunk);
         return true;
     });
 }
@@ -354,7 +261,7 @@ void Seeder::on_lapsed(Instant now, Seed& seed, const OpenOffer& offer) {
     const bool lost = now >= counts_as_lost(seed, offer);
     const bool under_way = offer.asked && !lost;
     close_offers(seed, offer.to, offer.chunk, under_way);
-    if (under_way) seed.watched.push_back({offer.chunk, offer.to, now});
+    if (under_way) seed.first_copies.watch(now, offer.chunk, offer.to);
     const auto lapsed = seed.leeches.find(offer.to);
     if (lapsed != seed.leeches.end()) lapsed->second.offer_from = now + 1s;
     for (const Digest& digest : context_.offering) {  // or each blob would lose a place to it in turn

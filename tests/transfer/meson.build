@@ -6,7 +6,10 @@ test('transfer', executable(
   'collusion_test.cc',
   'dissent_test.cc',
   'download_test.cc',
+  'first_copies_test.cc',
+  'keepers_test.cc',
   'many_blobs_test.cc',
+  'offer_pace_test.cc',
   'overtaken_test.cc',
   'pacing_test.cc',
   'pass_test.cc',
@@ -21,6 +24,7 @@ test('transfer', executable(
   'swarm_test.cc',
   'swarm_zones_test.cc',
   'uploader_test.cc',
+  'urgent_window_test.cc',
   'zone_share_test.cc',
   dependencies: [transfer_dep, doctest_dep],
 ), suite: 'unit')

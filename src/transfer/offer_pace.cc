@@ -1,0 +1,70 @@
+#include "transfer/offer_pace.h"
+
+#include <algorithm>
+#include <cmath>
+
+namespace fastreg::transfer {
+namespace {
+
+/// The study's; anything from 12 on is as good (docs/decisions/0012-numbers-of-the-transfer.md).
+constexpr int kReofferAfter = 27;  // chunk times
+constexpr int kLapseAfter = 16;    // chunk times
+constexpr Duration kLapseMin = 200ms;
+/// Of the time until it lapses. If an offer to a node that has stopped kept its place for all of that, chunks would
+/// leave more slowly, and the time would grow with that (docs/decisions/0032).
+constexpr int kIgnoredAfterOneIn = 4;
+constexpr int kArriveWithin = 64;  // chunk times
+constexpr Duration kArriveMin = 2s;
+constexpr Duration kArriveFirst = 30s;  // while nobody knows how long a chunk takes
+constexpr Duration kSlowFirst = 5s;
+constexpr std::size_t kPlacesMax = 32;
+
+}  // namespace
+
+void OfferPace::on_answer(Duration took) { answer_ = std::min(answer_, took); }
+
+void OfferPace::on_arrived(Instant now, Instant opened) {
+    // While offers are open the time between two that end is what a chunk takes this node's uplink. Before this one
+    // it may have waited for a registry.
+    if (arrived_ != Instant{}) {
+        const Duration took = now - std::max(arrived_, opened);
+        chunk_time_ = measured() ? chunk_time_ + (took - chunk_time_) / 8 : took;
+    }
+    arrived_ = now;
+}
+
+std::size_t OfferPace::places(std::size_t least) const {
+    if (!measured() || answer_ == Duration::max()) return least;
+    // On a long way more of them are needed for the next one to be asked for in time. Elsewhere they do harm: the more
+    // chunks leave at a time, the later is each one's first copy somewhere.
+    const double chunk_times = seconds_of(answer_) / seconds_of(chunk_time_);
+    const auto extra = static_cast<std::size_t>(std::round(2 * chunk_times));
+    return std::min(least + extra, std::max(least, kPlacesMax));
+}
+
+Duration OfferPace::ignored_after() const {
+    const Duration most = ask_within();
+    return answer_ >= most / 2 ? most : std::max(most / kIgnoredAfterOneIn, answer_ * 2);
+}
+
+Duration OfferPace::ask_within() const { return std::max<Duration>(kLapseMin, chunk_time_ * kLapseAfter); }
+
+Duration OfferPace::slow_after() const {
+    return measured() ? std::max<Duration>(kSlowMin, chunk_time_ * kLapseAfter) : kSlowFirst;
+}
+
+std::optional<Duration> OfferPace::lost_after() const {
+    if (!measured()) return {};
+    return slow_after() * 3 / 2;
+}
+
+Duration OfferPace::arrive_within() const {
+    return measured() ? std::max<Duration>(kArriveMin, chunk_time_ * kArriveWithin) : kArriveFirst;
+}
+
+std::optional<Duration> OfferPace::pass_on_within() const {
+    if (!measured()) return {};
+    return chunk_time_ * kReofferAfter;
+}
+
+}  // namespace fastreg::transfer
