@@ -215,7 +215,7 @@ class Download {
     void end_standstill(Instant now, Outbox& out);
     /// Of a chunk that was last asked for at `sent`, which may be never().
     [[nodiscard]] Instant standstill_due(Instant sent) const;
-    /// Of the first of these that has it and was not asked yet; false when there is none.
+    /// Of the first of these that has it and was not asked yet, the silent last; false when there is none.
     bool ask_again(Instant now, const std::vector<Choice>& peers, ChunkIndex chunk, bool window, Outbox& out);
     [[nodiscard]] SecondCopies::Situation situation(Instant now) const;
     [[nodiscard]] Duration p90_of(const NodeId& node) const;

@@ -40,9 +40,13 @@ Duration Download::p90_of(const NodeId& node) const {
 }
 
 bool Download::ask_again(Instant now, const std::vector<Choice>& peers, ChunkIndex chunk, bool window, Outbox& out) {
-    const auto other = std::ranges::find_if(peers, [&](const Choice& choice) {
+    const auto may_give = [&](const Choice& choice) {
         return gives(*choice.neighbour, chunk) && !requests_.asked(*choice.node, chunk);
-    });
+    };
+    // A chunk that is late already is no chance for one that was silent.
+    auto other = std::ranges::find_if(
+        peers, [&](const Choice& choice) { return may_give(choice) && !context_.peer(*choice.node).was_silent(now); });
+    if (other == peers.end()) other = std::ranges::find_if(peers, may_give);
     if (other == peers.end()) return false;
     ask(now, *other->node, chunk, window, true, out);
     return true;

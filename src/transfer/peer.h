@@ -61,6 +61,8 @@ class Peer {
     void name_as_overdue(Instant now) { overdue_until_ = now + kToldSilent; }
     /// Until when operators are told of either.
     [[nodiscard]] Instant silent_until() const { return std::max(silent_until_, overdue_until_); }
+    /// On probation, or told of so. Who is always overtaken within 400 ms is never put on probation.
+    [[nodiscard]] bool was_silent(Instant now) const { return probation_ || now < silent_until(); }
     /// It turns away a request for a chunk that it has not offered. That ends a probation, too: the next byte comes
     /// with this node's next turn, after all other nodes have had theirs.
     void on_refusal(Instant now);

@@ -45,6 +45,41 @@ TEST_CASE("while nothing comes, one more peer is asked every 100 ms, beyond the 
     }
 }
 
+TEST_CASE("a second copy is asked of those that were silent only when nobody else has it") {
+    // Behind a registry few chunks can be had at a time. Three that trickle were asked for one of them in turn.
+    CoreRig rig(64);
+    rig.start();
+    const auto only = [](ChunkIndex chunk) {
+        ChunkMap map(64);
+        map.set(chunk);
+        return map;
+    };
+    const auto gets = [&](unsigned n, ChunkIndex chunk) {
+        rig.core.on_message(rig.now, node(n), wire::Have{rig.digest, {chunk}}, rig.out);
+    };
+    const auto comes_after = [&](Duration span) {
+        rig.wait(span);
+        rig.arrive(rig.all<FetchChunk>().back());
+    };
+    rig.source(1, only(0));
+    comes_after(300ms);
+    rig.source(3, only(2));
+    comes_after(390ms);  // the worst choice by its times
+    rig.source(2, only(1));
+    gets(1, 1);
+    comes_after(210ms);  // from node 1; node 2 never answers
+    rig.wait(3s);
+
+    gets(1, 9);
+    for (const unsigned n : {2U, 3U}) gets(n, 9);
+    rig.out.clear();
+    rig.wait(399ms);
+    const auto asked = rig.all<FetchChunk>();
+    REQUIRE(asked.size() == 2);
+    CHECK(asked[0].from == node(3));
+    CHECK(asked[1].from == node(2));
+}
+
 TEST_CASE("while nothing comes, a source that offers each chunk once is asked, too; ten times a second at most") {
     // It had given the chunk to one that withholds it, had nothing else to send, and was left alone for 500 ms.
     LastChunk rig;
