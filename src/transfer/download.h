@@ -69,8 +69,7 @@ class Download {
     void on_node_silent(Instant now, const NodeId& node, Outbox& out);
     /// False when the request is none of this download any more.
     bool on_chunk(Instant now, const NodeId& from, RequestId request, const ChunkEnd& end, Outbox& out);
-    /// False when that is nothing new.
-    bool on_late_chunk(Instant now, const NodeId& from, ChunkIndex chunk, ByteView start, ByteView end, Outbox& out);
+    bool on_late_chunk(Instant now, const NodeId& from, const LateChunk& late, Outbox& out);
     void on_unlike(std::vector<ChunkIndex> chunks, Outbox& out);
     /// True when the request is of this download.
     bool on_bytes(Instant now, const NodeId& from, RequestId request, std::uint64_t n);
@@ -221,6 +220,7 @@ class Download {
     [[nodiscard]] Duration p90_of(const NodeId& node) const;
 
     // download_landing.cc
+    void credit(Instant now, const NodeId& from, const ChunkEnd& end);
     void on_stored(Instant now, const NodeId& from, ChunkIndex chunk, Outbox& out);
     void on_not_stored(Error error, Outbox& out);
     void on_sample(Instant now, const Request& request);

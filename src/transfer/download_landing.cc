@@ -71,10 +71,7 @@ bool Download::on_chunk(Instant now, const NodeId& from, RequestId id, const Chu
         case ChunkOutcome::stored: {
             peer.on_byte(now);
             if (request->at_peer) on_sample(now, *request);
-            SourceShare& share = share_of(from, end.road);
-            ++share.chunks;
-            share.bytes += end.bytes;
-            rate_.add(now, end.bytes);
+            credit(now, from, end);
             swarm_.note(from, Said::answers);
             // Whatever it withdrew before, it goes by these links now. A fetcher's may part from them further on.
             if (Neighbour* giver = swarm_.find(from); giver != nullptr && !giver->first_hand) giver->withdrew = false;
@@ -117,16 +114,24 @@ bool Download::on_chunk(Instant now, const NodeId& from, RequestId id, const Chu
 }
 
 /// No chunk may be in the file and not be known here: it would outlive its chain (docs/decisions/0038).
-bool Download::on_late_chunk(Instant now, const NodeId& from, ChunkIndex chunk, ByteView start, ByteView end,
-                             Outbox& out) {
+bool Download::on_late_chunk(Instant now, const NodeId& from, const LateChunk& late, Outbox& out) {
+    const ChunkIndex chunk = late.chunk;
     if (over_ || !opened_ || window_ > 0 || have_.has(chunk) || limbo_.has(chunk)) return false;
-    if (trust_.usable(chunk) && std::ranges::equal(trust_.start_of(chunk), start) &&
-        std::ranges::equal(trust_.end_of(chunk), end)) {
-        on_stored(now, from, chunk, out);
-    } else {
+    if (!trust_.usable(chunk) || !std::ranges::equal(trust_.start_of(chunk), late.start_link) ||
+        !std::ranges::equal(trust_.end_of(chunk), late.end_link)) {
         on_unlike({chunk}, out);
+        return false;
     }
+    credit(now, from, late.end);
+    on_stored(now, from, chunk, out);
     return true;
+}
+
+void Download::credit(Instant now, const NodeId& from, const ChunkEnd& end) {
+    SourceShare& share = share_of(from, end.road);
+    ++share.chunks;
+    share.bytes += end.bytes;
+    rate_.add(now, end.bytes);
 }
 
 /// Each chunk under way would meet the same end: all are given up until the driver knows where to put them.

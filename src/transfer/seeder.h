@@ -143,7 +143,7 @@ class Seeder {
     Context& context_;
     std::map<Digest, Seed> seeds_;
     std::deque<Digest> line_;  // of the seeds that are in_line
-    Keepers keepers_;          // until no blob is offered any more
+    Keepers keepers_;  // until no blob is offered any more
     NodeId last_offered_;
     Digest first_offered_;  // with another one after a pause the pace is measured anew
     OfferPace pace_;

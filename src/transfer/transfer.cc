@@ -201,15 +201,16 @@ bool Transfer::on_chunk(Instant now, NodeId from, RequestId request, const Diges
     return awaited;
 }
 
-void Transfer::on_late_chunk(Instant now, NodeId from, const Digest& digest, ChunkIndex chunk, ByteView start,
-                             ByteView end, Outbox& out) {
+bool Transfer::on_late_chunk(Instant now, NodeId from, const Digest& digest, const LateChunk& late, Outbox& out) {
     const std::size_t begin = out.size();
     Download* download = impl_->find(digest);
-    if (download == nullptr || !download->on_late_chunk(now, from, chunk, start, end, out)) return;
-    if (download->has(chunk)) impl_->seeder.on_second_hand(digest, chunk);
+    if (download == nullptr || download->has(late.chunk)) return false;
+    const bool counts = download->on_late_chunk(now, from, late, out);
+    if (counts) impl_->seeder.on_second_hand(digest, late.chunk);
     impl_->wake_all();
     impl_->settle(now, *download, out);
     impl_->keep_chains(out, begin);
+    return counts;
 }
 
 void Transfer::on_unlike(Instant now, const Digest& digest, std::vector<ChunkIndex> chunks, Outbox& out) {

@@ -56,6 +56,14 @@ struct ChunkEnd {
     int os_errno = 0;         // of disk_full and disk_error: what the disk said; 0 when it said nothing
 };
 
+/// One that was stored after its FetchChunk had been cancelled.
+struct LateChunk {
+    ChunkIndex chunk = 0;
+    ByteView start_link;  // as in FetchChunk; for the time of the call
+    ByteView end_link;
+    ChunkEnd end;
+};
+
 /// For `fastreg blob` and the admin interface.
 struct BlobStatus {
     Digest digest;
@@ -144,10 +152,9 @@ class Transfer {
     /// has ended.
     bool on_chunk(Instant now, NodeId from, RequestId request, const Digest& digest, ChunkIndex chunk,
                   const ChunkEnd& end, Outbox& out);
-    /// After on_chunk() said false of one that was stored all the same, between the links `start` and `end`. It counts
-    /// as any other if those are the adopted ones, and else is to leave the partial file (Unverify).
-    void on_late_chunk(Instant now, NodeId from, const Digest& digest, ChunkIndex chunk, ByteView start, ByteView end,
-                       Outbox& out);
+    /// After on_chunk() said false of one that is in the partial file all the same. True when it was missing and its
+    /// links are the adopted ones: it counts as any other. With other links it is to leave the file (Unverify).
+    bool on_late_chunk(Instant now, NodeId from, const Digest& digest, const LateChunk& late, Outbox& out);
     /// After `other_links`: chunks in the partial file that were verified under other links than links(), such as those
     /// of a liar that has gone. They come again.
     void on_unlike(Instant now, const Digest& digest, std::vector<ChunkIndex> chunks, Outbox& out);

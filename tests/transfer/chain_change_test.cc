@@ -96,20 +96,23 @@ TEST_CASE_FIXTURE(TwoChains, "a chunk that lands after it was given up goes with
     const FetchChunk late = all<FetchChunk>().at(0);
     has(static_cast<unsigned>(late.from.bytes[0]), 0);
     const auto lands = [&] {
-        REQUIRE_FALSE(core.on_chunk(now, late.from, late.request, digest, late.chunk, {ChunkOutcome::stored}, out));
-        core.on_late_chunk(now, late.from, digest, late.chunk, late.start_link, late.end_link, out);
+        const ChunkEnd end{ChunkOutcome::stored, kChunkSizeMin};
+        REQUIRE_FALSE(core.on_chunk(now, late.from, late.request, digest, late.chunk, end, out));
+        return core.on_late_chunk(now, late.from, digest, {late.chunk, late.start_link, late.end_link, end}, out);
     };
     const auto chain_goes = [&] { core.on_first_hand(now, digest, 0, Bytes(truth.begin(), truth.begin() + 32), out); };
     SUBCASE("before that is dropped: until then it counts") {
-        lands();
+        CHECK(lands());
         CHECK(core.readable(digest, late.chunk));
+        CHECK(core.status(digest)->sources.at(0).bytes == kChunkSizeMin);
+        CHECK_FALSE(lands());
         CHECK(all<Unverify>().empty());
         chain_goes();
     }
     SUBCASE("after that was dropped") {
         chain_goes();
         REQUIRE(late.chunk != 0);
-        lands();
+        CHECK_FALSE(lands());
     }
     REQUIRE(all<Unverify>().size() == 1);
     CHECK(all<Unverify>()[0].chunks == std::vector{late.chunk});

@@ -177,7 +177,8 @@ void Downloads::on_fetch_end(NodeId from, RequestId request, const transfer::Chu
     const auto [digest, chunk, since] = at->second;
     fetches_.erase(at);
     const bool awaited =
-        parts_.transfer.on_chunk(parts_.now(), from, request, digest, chunk, end, parts_.transfer_out);
+        parts_.transfer.on_chunk(parts_.now(), from, request, digest, chunk, end, parts_.transfer_out) ||
+        (end.outcome == transfer::ChunkOutcome::stored && tell_late_chunk(from, digest, chunk, end));
     if (Meters* meters = parts_.options.meters) {
         if (!awaited) meters->duplicate_bytes.add(end.bytes);
         if (awaited || end.outcome != transfer::ChunkOutcome::stored) {
@@ -185,18 +186,18 @@ void Downloads::on_fetch_end(NodeId from, RequestId request, const transfer::Chu
         }
     }
     if (!awaited || end.outcome != transfer::ChunkOutcome::stored) tidy(digest, chunk);
-    if (!awaited && end.outcome == transfer::ChunkOutcome::stored) tell_late_chunk(from, digest, chunk);
     if (awaited && end.outcome == transfer::ChunkOutcome::other_links) compare_links(digest);
     parts_.drain();
 }
 
-void Downloads::tell_late_chunk(const NodeId& from, const Digest& digest, ChunkIndex chunk) {
+bool Downloads::tell_late_chunk(const NodeId& from, const Digest& digest, ChunkIndex chunk,
+                                const transfer::ChunkEnd& end) {
     const auto at = downloads_.find(digest);
-    if (at == downloads_.end() || !at->second.partial || !at->second.partial->map().has(chunk)) return;
+    if (at == downloads_.end() || !at->second.partial || !at->second.partial->map().has(chunk)) return false;
     const store::Partial& partial = *at->second.partial;
-    const ByteView end = partial.grid().is_last(chunk) ? ByteView{} : partial.link_before(chunk + 1);
-    parts_.transfer.on_late_chunk(parts_.now(), from, digest, chunk, partial.link_before(chunk), end,
-                                  parts_.transfer_out);
+    const ByteView end_link = partial.grid().is_last(chunk) ? ByteView{} : partial.link_before(chunk + 1);
+    const transfer::LateChunk late{chunk, partial.link_before(chunk), end_link, end};
+    return parts_.transfer.on_late_chunk(parts_.now(), from, digest, late, parts_.transfer_out);
 }
 
 /// Chunks of a pull before this one may have come with other links than the transfer core goes by now.

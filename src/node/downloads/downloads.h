@@ -186,7 +186,8 @@ class Downloads {
     void advance_streams(const Digest& digest, Download& download, bool complete);
     /// The reader may have what is before `ready`; it may close the stream from this.
     void tell_ready(Stream& stream, const std::shared_ptr<store::File>& file, std::uint64_t ready);
-    void tell_late_chunk(const NodeId& from, const Digest& digest, ChunkIndex chunk);
+    /// See Transfer::on_late_chunk().
+    bool tell_late_chunk(const NodeId& from, const Digest& digest, ChunkIndex chunk, const transfer::ChunkEnd& end);
     void compare_links(const Digest& digest);
     void cut_streams(const transfer::Unverify& action, const ChunkGrid& grid, Download& download);
 

@@ -118,7 +118,7 @@ TEST_CASE("who goes on behind a member's chunks begins anew as soon as the regis
     CHECK(*node.ended);
 }
 
-TEST_CASE("a forged chunk that landed after it was given up costs a fetcher that chunk, and no client its body") {
+TEST_CASE("a forged chunk that is in the file unknown costs a fetcher that chunk, and no client its body") {
     // It began anew when it got there, and cut the second try of a client that had true bytes only.
     Puller node;
     const auto blob = store::make_blob(8 * kChunkSizeMin, 4);
