@@ -59,6 +59,7 @@ class Peer {
     /// It left a request unanswered for as long as a silent link is kept. No byte ends that: who withholds one chunk
     /// gives the others.
     void name_as_overdue(Instant now) { overdue_until_ = now + kToldSilent; }
+    [[nodiscard]] bool overdue(Instant now) const { return now < overdue_until_; }
     /// Until when operators are told of either.
     [[nodiscard]] Instant silent_until() const { return std::max(silent_until_, overdue_until_); }
     /// On probation, or told of so. Who is always overtaken within 400 ms is never put on probation.

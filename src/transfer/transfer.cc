@@ -340,6 +340,11 @@ bool Transfer::convicted(Instant now, const NodeId& node) const {
     return peer != nullptr && peer->convicted(now);
 }
 
+bool Transfer::overdue(Instant now, const NodeId& node) const {
+    const Peer* peer = impl_->context.find_peer(node);
+    return peer != nullptr && peer->overdue(now);
+}
+
 bool Transfer::serving(const Digest& digest) const {
     return impl_->uploader.serving(digest);
 }

@@ -195,6 +195,8 @@ class Transfer {
     [[nodiscard]] std::vector<Quarantine> quarantines(Instant now) const;
     /// In quarantine for a lie that is proven.
     [[nodiscard]] bool convicted(Instant now, const NodeId& node) const;
+    /// In the last minute it has left a request unanswered for as long as a silent link is kept.
+    [[nodiscard]] bool overdue(Instant now, const NodeId& node) const;
     [[nodiscard]] UploadCounts uploads() const;
     /// Chunks of it are being sent, or asked for and waiting.
     [[nodiscard]] bool serving(const Digest& digest) const;

@@ -23,6 +23,8 @@ constexpr std::size_t kPassagesMax = 16;      // each keeps a connection for as 
 /// Links to a node keep failing for so long, with no longer pause: had it died, its lease would be free by then.
 constexpr Duration kUnreachable = 2500ms;
 constexpr Duration kOutagePause = 5s;
+constexpr Duration kTrustMute = 1500ms;  // without a chunk, of a holder that has left requests unanswered
+constexpr unsigned kApartMost = 4;       // holders, one after the other, that lie or are mute
 
 std::uint64_t repository_of(const Origin::Place& place) {
     return xxh3_64(as_bytes(place.repository), xxh3_64(as_bytes(place.site)));
@@ -73,7 +75,7 @@ void FirstHand::ask_lease(const Digest& digest, Pull& pull) {
     asked_.emplace(id, digest);
     pull.terms.first = pull.partial ? pull.partial->map().first_missing() : 0;
     const bool got_on = pull.take_progress();
-    const bool accuses = std::exchange(pull.accuses, false);
+    const bool accuses = std::exchange(pull.accuses, false) || follows_mute(digest, pull);
     pull.terms.stalled = pull.terms.holds ? !got_on : accuses;
     parts_.directory.ask_lease(parts_.now(), id, pull.lease, pull.terms, parts_.directory_out);
 }
@@ -119,6 +121,11 @@ bool FirstHand::still_follows(const Digest& digest, const Pull& pull) {
            parts_.now() < moved + kTrustOverGrant;
 }
 
+bool FirstHand::follows_mute(const Digest& digest, const Pull& pull) {
+    return !pull.terms.holds && parts_.transfer.overdue(parts_.now(), pull.fetcher) &&
+           parts_.now() >= std::max(pull.moved, sibling_came(digest)) + kTrustMute;
+}
+
 bool FirstHand::whole_at_neighbour(const Digest& digest) const {
     const auto view = parts_.transfer.status(digest);
     return view && view->size &&
@@ -162,10 +169,13 @@ void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseS
     // A node that holds the lease and gives nothing holds up nobody for long.
     const std::uint64_t chunk = pull.partial ? pull.partial->grid().chunk_size() : 0;
     Duration trust = std::max<Duration>(kTrustOther, std::chrono::milliseconds(chunk * 1000 / kSlowLine));
-    if (const Pacer* pacer = pull.origin().pacer(); pacer != nullptr && pacer->limited()) trust = kTrustLimited;
+    const bool limited = pull.origin().pacer() != nullptr && pull.origin().pacer()->limited();
+    if (limited) trust = kTrustLimited;
     const bool in_vain = now >= pull.moved + trust;
     const bool lies = parts_.transfer.convicted(now, said.fetcher);
-    if (!pull.is_apart() && (in_vain || lies || unreachable(said.fetcher))) {
+    // It was accused and keeps its lease: so it does not hang, and yet gives nothing.
+    const bool mute = pull.terms.stalled && said.fetcher == pull.fetcher && !limited && follows_mute(digest, pull);
+    if (((lies || mute) && pull.apart < kApartMost) || (pull.apart == 0 && (in_vain || unreachable(said.fetcher)))) {
         pull.go_apart();
         return ask_lease(digest, pull);
     }

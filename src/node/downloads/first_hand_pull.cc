@@ -116,7 +116,7 @@ void FirstHand::Pull::on_not_stored(store::ChunkOutcome outcome, int os_errno) {
         const std::string what = "storing " + digest_.str() + " as it comes from upstream";
         return owner_.events_.no_room(digest_, {code, os_errno, what});
     }
-    // Forged chunks may have landed after they were given up. They say nothing against those in front of them.
+    // Forged chunks may be left of a pull before this one. They say nothing against those in front of them.
     auto strays = partial ? partial->unlike(parts_.transfer.links(digest_)) : std::vector<ChunkIndex>{};
     if (!strays.empty()) {
         partial = nullptr;  // opened() brings one without them
@@ -131,7 +131,8 @@ void FirstHand::Pull::on_not_stored(store::ChunkOutcome outcome, int os_errno) {
 }
 
 void FirstHand::Pull::go_apart() {
-    lease = digest_of(HashAlg::sha256, as_bytes(digest_.str() + " apart"));
+    lease = digest_of(HashAlg::sha256, as_bytes(lease.str() + " apart"));
+    ++apart;
     terms = {.scope = terms.scope};
     moved = parts_.now();
 }
@@ -140,7 +141,7 @@ void FirstHand::Pull::give_back_lease(directory::Word word) {
     if (terms.fence == 0) terms.holds = false;  // a deputy's: it goes by its holder alone
     parts_.directory.give_back_lease(parts_.now(), lease, terms, word, parts_.directory_out);
     terms.holds = false;
-    if (!is_apart() || word.told == wire::Told::nothing) return;
+    if (apart == 0 || word.told == wire::Told::nothing) return;
     parts_.directory.give_back_lease(parts_.now(), digest_, {.scope = terms.scope}, word, parts_.directory_out);
 }
 

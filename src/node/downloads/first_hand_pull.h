@@ -25,7 +25,7 @@ class FirstHand::Pull final : public OutsideFetch {
 
     /// Those whom the holder of the blob's lease gives nothing choose one of themselves, by a lease of another subject.
     void go_apart();
-    [[nodiscard]] bool is_apart() const { return lease != digest_; }
+    unsigned apart = 0;      // how often it did
     Digest lease;            // its subject
     directory::Terms terms;  // as they were asked for last, with the fence that was told then
 

@@ -179,6 +179,36 @@ TEST_CASE_FIXTURE(LeaseStory, "who is not answered by a fetcher that renews its 
     CHECK(origin.offsets.size() == map.chunks.set_count());
 }
 
+TEST_CASE_FIXTURE(LeaseStory, "fetchers that renew their leases and answer no request are not waited for") {
+    // The first one was for 5 s and the next for 15; clients were told 503 after 8.
+    const auto apart = [](const Digest& of) { return digest_of(HashAlg::sha256, as_bytes(of.str() + " apart")); };
+    std::vector<Digest> held{digest};
+    SUBCASE("one") {}
+    SUBCASE("and those who are chosen next") { held = {digest, apart(digest), apart(apart(digest))}; }
+    meet(core, 9);
+    const auto wait = [&](Duration span) {
+        for (; span > 0ms; span -= 100ms) {
+            for (const Digest& subject : held) {
+                const wire::LeaseAsk ask{.request = 1, .subject = subject, .terms = {.fence = 1, .holds = true}};
+                core.on_frame(peer(9), wire::Purpose::directory, wire::encode(ask));
+            }
+            pass(100ms);
+        }
+    };
+    wait(100ms);
+    want(digest, blob.size());
+    wait(500ms);
+    wire::Map map{digest, blob.size(), false, false, true, ChunkMap(ChunkGrid(blob.size()).count()), {}};
+    map.chunks.set(0);
+    core.on_transfer(peer(9), wire::Interest{digest, map.size, 1});
+    core.on_transfer(peer(9), map);
+    core.on_transfer(peer(9), wire::ChainPage{digest, map.size, 0, Bytes(32)});
+    wait(1900ms);
+    CHECK(origin.offsets.empty());
+    wait(held.size() == 1 ? 1500ms : 5s);
+    CHECK(origin.offsets.size() == 1);
+}
+
 TEST_CASE_FIXTURE(LeaseStory, "a fetcher that is caught at a lie is not waited for") {
     // It was for 15 s, and clients were told 503 after 8.
     other_asks(digest);
