@@ -71,10 +71,14 @@ void Download::ask_for_chain(Instant now, Outbox& out) {
     const auto given_up = [&](const Neighbour& neighbour) {
         return overdue && neighbour.chain_asked != Instant::never() && now >= neighbour.chain_asked + links_within();
     };
+    const auto wanted = [&](const Neighbour& neighbour) {
+        return neighbour.complete || has_more_links(neighbour) || limbo_.set_count() != 0 || complete();
+    };
     if (overdue && !trust_.has_room()) {
         trust_.make_room([&](const NodeId& giver) {
             const Neighbour* neighbour = swarm_.find(giver);
-            return neighbour != nullptr && has_more_links(*neighbour) && !given_up(*neighbour);
+            // Who loses its place is asked from the first link again, and what it still answers is lost.
+            return neighbour != nullptr && (neighbour->authority() || (wanted(*neighbour) && !given_up(*neighbour)));
         });
     }
     std::size_t asked_authorities = 0;
@@ -95,8 +99,7 @@ void Download::ask_for_chain(Instant now, Outbox& out) {
         const std::size_t known = trust_.known_from(node, neighbour.authority());
         if (now < neighbour.chain_retry || known >= trust_.whole_size()) continue;
         if (known == 0 && !hears_more && !neighbour.authority()) continue;
-        const bool wanted = has_more_links(neighbour) || limbo_.set_count() != 0 || complete();
-        if (!neighbour.complete && !wanted) continue;
+        if (!wanted(neighbour)) continue;
         (neighbour.authority() ? authorities : others).push_back(node);
     }
     auto ask_one = [&](std::vector<NodeId>& of) {

@@ -140,6 +140,27 @@ TEST_CASE_FIXTURE(TwoChains, "links that neighbours have are not waited for from
     CHECK(core.links(digest).size() == 8 * 32);
 }
 
+TEST_CASE_FIXTURE(TwoChains, "who is asked on for links keeps its place: it would be asked for all for ever") {
+    // As all are while chunks wait for the links that tell whether they may stay.
+    catch_forger();
+    wait(3s);
+    out.clear();
+    for (const unsigned n : {1U, 2U, 3U, 5U}) has(n, 1);
+    has(6, 15);  // and never answers
+    std::size_t from_start = 0;
+    for (std::size_t i = 0, step = 0; step < 150 && from_start < 100; ++step, wait(10ms)) {
+        for (; i < sent<wire::ChainRequest>().size() && from_start < 100; ++i) {
+            const auto [to, asked] = sent<wire::ChainRequest>()[i];
+            if (to == node(6)) continue;
+            from_start += asked.offset == 0;
+            const ByteView links = first(1, forged).subspan(asked.offset);
+            const wire::ChainPage page{digest, asked.size, asked.offset, {links.begin(), links.end()}};
+            core.on_message(now, to, page, out);
+        }
+    }
+    CHECK(from_start == 4);
+}
+
 TEST_CASE_FIXTURE(TwoChains, "who has caught the forger and taken another chain does not go back for the deceived") {
     // The new chain counted as stalled from its first moment. At 28 nodes six clients had their bodies cut twice.
     catch_forger();
