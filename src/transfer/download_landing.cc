@@ -113,7 +113,7 @@ bool Download::on_chunk(Instant now, const NodeId& from, RequestId id, const Chu
     return true;
 }
 
-/// No chunk may be in the file and not be known here: it would outlive its chain (docs/decisions/0038).
+/// A peer's chunk that is in the file and not known here would outlive its chain (docs/decisions/0038).
 bool Download::on_late_chunk(Instant now, const NodeId& from, const LateChunk& late, Outbox& out) {
     const ChunkIndex chunk = late.chunk;
     if (over_ || !opened_ || window_ > 0 || have_.has(chunk) || limbo_.has(chunk)) return false;

@@ -194,6 +194,7 @@ bool Downloads::tell_late_chunk(const NodeId& from, const Digest& digest, ChunkI
                                 const transfer::ChunkEnd& end) {
     const auto at = downloads_.find(digest);
     if (at == downloads_.end() || !at->second.partial || !at->second.partial->map().has(chunk)) return false;
+    if (at->second.memory) return false;  // unverify() would fail all its readers
     const store::Partial& partial = *at->second.partial;
     const ByteView end_link = partial.grid().is_last(chunk) ? ByteView{} : partial.link_before(chunk + 1);
     const transfer::LateChunk late{chunk, partial.link_before(chunk), end_link, end};
