@@ -24,6 +24,7 @@ constexpr std::size_t kPassagesMax = 16;      // each keeps a connection for as 
 constexpr Duration kUnreachable = 2500ms;
 constexpr Duration kOutagePause = 5s;
 constexpr Duration kTrustMute = 1500ms;  // without a chunk, of a holder that has left requests unanswered
+constexpr Duration kOwedFor = 500ms;     // and has more chunks than this node: it does not wait for its registry
 constexpr unsigned kApartMost = 4;       // holders, one after the other, that lie or are mute
 
 std::uint64_t repository_of(const Origin::Place& place) {
@@ -75,6 +76,7 @@ void FirstHand::ask_lease(const Digest& digest, Pull& pull) {
     asked_.emplace(id, digest);
     pull.terms.first = pull.partial ? pull.partial->map().first_missing() : 0;
     const bool got_on = pull.take_progress();
+    if (!pull.terms.holds && is_ahead(digest, pull.fetcher)) pull.owed = std::min(pull.owed, parts_.now());
     const bool accuses = std::exchange(pull.accuses, false) || follows_mute(digest, pull);
     pull.terms.stalled = pull.terms.holds ? !got_on : accuses;
     parts_.directory.ask_lease(parts_.now(), id, pull.lease, pull.terms, parts_.directory_out);
@@ -122,8 +124,16 @@ bool FirstHand::still_follows(const Digest& digest, const Pull& pull) {
 }
 
 bool FirstHand::follows_mute(const Digest& digest, const Pull& pull) {
-    return !pull.terms.holds && parts_.transfer.overdue(parts_.now(), pull.fetcher) &&
-           parts_.now() >= std::max(pull.moved, sibling_came(digest)) + kTrustMute;
+    const Instant now = parts_.now();
+    if (pull.terms.holds || pull.owed > now - kOwedFor || !parts_.transfer.overdue(now, pull.fetcher)) return false;
+    return now >= std::max(pull.moved, sibling_came(digest)) + kTrustMute;
+}
+
+bool FirstHand::is_ahead(const Digest& digest, const NodeId& node) const {
+    const auto view = parts_.transfer.status(digest);
+    return view && std::ranges::any_of(view->neighbours, [&](const auto& one) {
+        return one.first == node && one.second > view->chunks.set_count();
+    });
 }
 
 bool FirstHand::whole_at_neighbour(const Digest& digest) const {
@@ -181,7 +191,7 @@ void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseS
     }
     if (in_vain || lies) return lead(digest, pull);
     pull.granted = false;
-    pull.fetcher = said.fetcher;
+    if (std::exchange(pull.fetcher, said.fetcher) != said.fetcher) pull.owed = Instant::never();
     pull.wake = now + kWaitForOther;
     parts_.transfer.on_upstream_bytes(now, digest);  // no longer than `trust`
     parts_.transfer.on_holder(now, digest, {said.fetcher, false}, parts_.transfer_out);

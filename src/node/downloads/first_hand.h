@@ -91,8 +91,10 @@ class FirstHand {
     // What the answer to that leads to.
     /// Another node had the lease by the last word, its link holds, and a chunk came not long ago, or one of a sibling.
     [[nodiscard]] bool still_follows(const Digest& digest, const Pull& pull);
-    /// That node has left requests unanswered, and for a while no chunk has come, of a sibling either.
+    /// That node is ahead and has left requests unanswered, and for a while no chunk has come, of a sibling either.
     [[nodiscard]] bool follows_mute(const Digest& digest, const Pull& pull);
+    /// It is a neighbour, and says that it has more chunks than this node.
+    [[nodiscard]] bool is_ahead(const Digest& digest, const NodeId& node) const;
     [[nodiscard]] bool whole_at_neighbour(const Digest& digest) const;
     void hear_word(const Digest& digest, Pull& pull, directory::Word word);
     void lead(const Digest& digest, Pull& pull);

@@ -25,6 +25,7 @@ void FirstHand::Pull::count_registry() {
 
 void FirstHand::Pull::has_moved() {
     moved = parts_.now();
+    owed = Instant::never();
     refused_ = false;
 }
 

@@ -38,6 +38,8 @@ class FirstHand::Pull final : public OutsideFetch {
     Instant moved;        // when a new chunk was last seen
     const Instant since;  // who came first has its turn first, also when its fetch broke off
     ChunkIndex seen = 0;  // chunks that were here when the wake was set
+    /// When `fetcher` was first seen to be ahead, since `moved`.
+    Instant owed = Instant::never();
     /// `fetcher` was silent, and the directory has yet to hear it.
     bool accuses = false;
     /// The registry counts as a source that may yet give something, unless it refused since the last chunk: then the

@@ -209,6 +209,21 @@ TEST_CASE_FIXTURE(LeaseStory, "fetchers that renew their leases and answer no re
     CHECK(origin.offsets.size() == 1);
 }
 
+TEST_CASE_FIXTURE(LeaseStory, "a fetcher that once was silent is waited for while its registry gives it nothing") {
+    const Digest earlier = digest_of(HashAlg::sha256, as_bytes(std::string("earlier")));
+    meet(core, 9);
+    core.downloads().acquire(earlier, 100, false, peer(9), [](const Status&) {});
+    pass(2500ms);
+    other_asks(digest, {.fence = 1, .holds = true});
+    want(digest, blob.size());
+    for (int i = 0; i < 8; ++i) {
+        other_asks(digest, {.fence = 1, .holds = true});
+        pass(1s);
+    }
+    REQUIRE(core.transfer().overdue(core.now(), peer(9)));
+    CHECK(origin.offsets.empty());
+}
+
 TEST_CASE_FIXTURE(LeaseStory, "a fetcher that is caught at a lie is not waited for") {
     // It was for 15 s, and clients were told 503 after 8.
     other_asks(digest);
