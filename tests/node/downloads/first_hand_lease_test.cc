@@ -15,6 +15,13 @@ struct LeaseStory : Puller {
         const wire::LeaseAsk ask{.request = 1, .subject = subject, .terms = terms};
         core.on_frame(peer(9), wire::Purpose::directory, wire::encode(ask));
     }
+    void other_has_first_chunk() {
+        wire::Map map{digest, blob.size(), false, false, true, ChunkMap(ChunkGrid(blob.size()).count()), {}};
+        map.chunks.set(0);
+        core.on_transfer(peer(9), wire::Interest{digest, map.size, 1});
+        core.on_transfer(peer(9), map);
+        core.on_transfer(peer(9), wire::ChainPage{digest, map.size, 0, Bytes(32)});
+    }
     /// What the node asked other owners for in the next second.
     std::vector<directory::Terms> renewals(bool bytes_come) {
         net.sent.clear();
@@ -198,11 +205,7 @@ TEST_CASE_FIXTURE(LeaseStory, "fetchers that renew their leases and answer no re
     wait(100ms);
     want(digest, blob.size());
     wait(500ms);
-    wire::Map map{digest, blob.size(), false, false, true, ChunkMap(ChunkGrid(blob.size()).count()), {}};
-    map.chunks.set(0);
-    core.on_transfer(peer(9), wire::Interest{digest, map.size, 1});
-    core.on_transfer(peer(9), map);
-    core.on_transfer(peer(9), wire::ChainPage{digest, map.size, 0, Bytes(32)});
+    other_has_first_chunk();
     wait(1900ms);
     CHECK(origin.offsets.empty());
     wait(held.size() == 1 ? 1500ms : 5s);
@@ -229,11 +232,7 @@ TEST_CASE_FIXTURE(LeaseStory, "a fetcher that is caught at a lie is not waited f
     other_asks(digest);
     want(digest, blob.size());
     pass(1s);
-    wire::Map map{digest, blob.size(), false, false, true, ChunkMap(ChunkGrid(blob.size()).count()), {}};
-    map.chunks.set(0);
-    core.on_transfer(peer(9), wire::Interest{digest, map.size, 1});
-    core.on_transfer(peer(9), map);
-    core.on_transfer(peer(9), wire::ChainPage{digest, map.size, 0, Bytes(32)});
+    other_has_first_chunk();
     REQUIRE(net.fetches.size() == 1);
     core.on_fetch_end(peer(9), net.fetches.front(), {transfer::ChunkOutcome::bad_link});
     CHECK(origin.offsets.empty());

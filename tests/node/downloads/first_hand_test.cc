@@ -118,60 +118,58 @@ TEST_CASE("who goes on behind a member's chunks begins anew as soon as the regis
     CHECK(*node.ended);
 }
 
-TEST_CASE("a forged chunk that is in the file unknown costs a fetcher that chunk, and no client its body") {
-    // It began anew when it got there, and cut the second try of a client that had true bytes only.
-    Puller node;
-    const auto blob = store::make_blob(8 * kChunkSizeMin, 4);
-    const auto forged = store::make_blob(8 * kChunkSizeMin, 5);
-    meet(node.core, 2);
-    node.core.downloads().first_hand().found_at(blob.digest, {&node.origin, "library/app", false});
-    node.core.downloads().acquire(blob.digest, blob.data.size(), false, peer(2), [](const Status&) {});
-    BodyReader reader;
-    reader.open(node.core, blob.digest, blob.data.size(), 0, blob.data.size());
-    node.core.on_transfer(peer(2), wire::Map{.digest = blob.digest, .size = blob.data.size(), .complete = true});
-    const ByteView links = blob.chain.bytes();
-    node.core.on_transfer(peer(2), wire::ChainPage{blob.digest, blob.data.size(), 0, {links.begin(), links.end()}});
-    node.disk.store->open_partial(blob.digest, blob.data.size(), [&](auto partial) {
-        const auto late = store::ChunkLanding::create(*partial, 5, forged.link(5), forged.link(6));
-        node.disk.store->land(*late, 0, store::make_block(forged.chunk(5)), {}, [](auto) {});
-    });
-    for (int step = 0; step < 100 && !reader.done; ++step) {
-        if (node.origin.receiver != nullptr) (void)node.origin.send(blob.data);
-        node.pass(100ms);
+namespace {
+
+/// A client reads a mirrored blob that a member has, too.
+struct StrayChunk : Puller {
+    void member_gives_links_of(const Chain& chain) {
+        meet(core, 2);
+        core.downloads().first_hand().found_at(blob.digest, {&origin, "library/app", false});
+        core.downloads().acquire(blob.digest, blob.data.size(), false, peer(2), [](const Status&) {});
+        reader.open(core, blob.digest, blob.data.size(), 0, blob.data.size());
+        core.on_transfer(peer(2), wire::Map{.digest = blob.digest, .size = blob.data.size(), .complete = true});
+        const ByteView links = chain.bytes();
+        core.on_transfer(peer(2), wire::ChainPage{blob.digest, blob.data.size(), 0, {links.begin(), links.end()}});
     }
-    CHECK(node.origin.offsets == std::vector<std::uint64_t>{0, 4 * kChunkSizeMin});
-    CHECK_FALSE(reader.failed);
-    reader.take(node.core);
-    CHECK(reader.bytes == blob.data);
+    void forged_one_lands(ChunkIndex chunk) {
+        disk.store->open_partial(blob.digest, blob.data.size(), [&](auto partial) {
+            const auto late = store::ChunkLanding::create(*partial, chunk, forged.link(chunk), forged.link(chunk + 1));
+            disk.store->land(*late, 0, store::make_block(forged.chunk(chunk)), {}, [](auto) {});
+        });
+    }
+    void client_gets_all_from_the_registry() {
+        for (int step = 0; step < 100 && !reader.done; ++step) {
+            if (origin.receiver != nullptr) (void)origin.send(blob.data);
+            pass(100ms);
+        }
+        CHECK_FALSE(reader.failed);
+        reader.take(core);
+        CHECK(reader.bytes == blob.data);
+    }
+
+    const store::TestBlob blob = store::make_blob(8 * kChunkSizeMin, 4);
+    const store::TestBlob forged = store::make_blob(8 * kChunkSizeMin, 5);
+    BodyReader reader;
+};
+
+}  // namespace
+
+TEST_CASE_FIXTURE(StrayChunk, "a forged chunk that is in the file unknown costs that chunk, and no client its body") {
+    // The fetcher began anew when it got there, and cut the second try of a client that had true bytes only.
+    member_gives_links_of(blob.chain);
+    forged_one_lands(5);
+    client_gets_all_from_the_registry();
+    CHECK(origin.offsets == std::vector<std::uint64_t>{0, 4 * kChunkSizeMin});
 }
 
-TEST_CASE("a forged chunk that lands after its forger was caught is not kept") {
+TEST_CASE_FIXTURE(StrayChunk, "a forged chunk that lands after its forger was caught is not kept") {
     // No true link was known that far when the node's own fetch met it, so that began anew and cut a second try.
-    Puller node;
-    const auto blob = store::make_blob(8 * kChunkSizeMin, 4);
-    const auto forged = store::make_blob(8 * kChunkSizeMin, 5);
-    meet(node.core, 2);
-    node.core.downloads().first_hand().found_at(blob.digest, {&node.origin, "library/app", false});
-    node.core.downloads().acquire(blob.digest, blob.data.size(), false, peer(2), [](const Status&) {});
-    BodyReader reader;
-    reader.open(node.core, blob.digest, blob.data.size(), 0, blob.data.size());
-    node.core.on_transfer(peer(2), wire::Map{.digest = blob.digest, .size = blob.data.size(), .complete = true});
-    const ByteView links = forged.chain.bytes();
-    node.core.on_transfer(peer(2), wire::ChainPage{blob.digest, blob.data.size(), 0, {links.begin(), links.end()}});
-    node.core.on_fetch_end(peer(2), node.net.fetches.at(0), {transfer::ChunkOutcome::bad_link});
-    node.disk.store->open_partial(blob.digest, blob.data.size(), [&](auto partial) {
-        const auto late = store::ChunkLanding::create(*partial, 3, forged.link(3), forged.link(4));
-        node.disk.store->land(*late, 0, store::make_block(forged.chunk(3)), {}, [](auto) {});
-    });
-    node.core.on_fetch_end(peer(2), node.net.fetches.at(3), {transfer::ChunkOutcome::stored, kChunkSizeMin});
-    for (int step = 0; step < 100 && !reader.done; ++step) {
-        if (node.origin.receiver != nullptr) (void)node.origin.send(blob.data);
-        node.pass(100ms);
-    }
-    CHECK(node.origin.offsets == std::vector<std::uint64_t>{0});
-    CHECK_FALSE(reader.failed);
-    reader.take(node.core);
-    CHECK(reader.bytes == blob.data);
+    member_gives_links_of(forged.chain);
+    core.on_fetch_end(peer(2), net.fetches.at(0), {transfer::ChunkOutcome::bad_link});
+    forged_one_lands(3);
+    core.on_fetch_end(peer(2), net.fetches.at(3), {transfer::ChunkOutcome::stored, kChunkSizeMin});
+    client_gets_all_from_the_registry();
+    CHECK(origin.offsets == std::vector<std::uint64_t>{0});
 }
 
 TEST_CASE("a node has a share of a registry's rate as long as it fetches from there, and no longer") {
