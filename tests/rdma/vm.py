@@ -40,13 +40,13 @@ def bring(out):
         shutil.copy(f"{ROOT}/{path}", f"{out}/{path}")
 
 
-def guest(name, script, seconds, memory="3G", bring_more=lambda out: None):
+def guest(name, script, seconds, memory="3G", bring_more=lambda out: None, processors=2):
     """Runs a shell script in a VM of its own; its exit code and all it printed. What it says of its steps and cases is
     shown as it comes, with `name` before it: one that hangs has said where."""
     with tempfile.TemporaryDirectory() as out:
         bring(out)
         bring_more(out)
-        vm = [VM, "--out", out, "--mem", memory, "--timeout", str(seconds)]
+        vm = [VM, "--out", out, "--mem", memory, "--cpus", str(processors), "--timeout", str(seconds)]
         print(f"{name}: step: a machine starts, for {seconds} s at most", flush=True)
         said = []
         with subprocess.Popen([*vm, "--", "bash", "-c", script], cwd=ROOT, text=True, errors="replace",
