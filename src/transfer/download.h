@@ -212,8 +212,10 @@ class Download {
     bool ask_endgame(Instant now, const std::vector<Choice>& peers, Outbox& out);
     void hedge(Instant now, Outbox& out);
     void end_standstill(Instant now, Outbox& out);
-    /// Of a chunk that was last asked for at `sent`, which may be never().
-    [[nodiscard]] Instant standstill_due(Instant sent) const;
+    /// All wait for the uplink of a source that offers each chunk once: it is never asked early.
+    enum class Ask { neighbour, offering_source };
+    /// From when this request does not speak against another one for its chunk.
+    [[nodiscard]] Instant standstill_due(const Request& request, Ask whom) const;
     /// Of the first of these that has it and was not asked yet, the silent last; false when there is none.
     bool ask_again(Instant now, const std::vector<Choice>& peers, ChunkIndex chunk, bool window, Outbox& out);
     [[nodiscard]] SecondCopies::Situation situation(Instant now) const;

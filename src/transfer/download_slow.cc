@@ -71,18 +71,25 @@ void Download::hedge(Instant now, Outbox& out) {
     }
 }
 
-Instant Download::standstill_due(Instant sent) const {
-    if (sent == Instant::never() || !pacing_.measured()) return Instant::never();
-    return context_.standstill.due(sent, context_.silent_after(), context_.patience.usual_wait());
+Instant Download::standstill_due(const Request& request, Ask whom) const {
+    if (!request.at_peer || !pacing_.measured()) return Instant::never();
+    if (whom == Ask::neighbour && request.doubtful && request.got < kSignOfLife) {
+        return context_.standstill.due_if_doubtful(request.sent, context_.silent_after());
+    }
+    return context_.standstill.due(request.sent, context_.silent_after(), context_.patience.usual_wait());
 }
 
 void Download::end_standstill(Instant now, Outbox& out) {
     for (const Request& request : requests_.all()) {
-        if (request.trial || now < standstill_due(request.sent)) continue;
-        if (now < standstill_due(requests_.last_sent(request.chunk))) continue;
+        if (request.trial || now < standstill_due(request, Ask::neighbour)) continue;
         const ChunkIndex chunk = request.chunk;
-        if (ask_again(now, choices(now, sources()), chunk, false, out) ||
-            ask_again(now, offering_sources(now), chunk, false, out)) {
+        const auto may = [&](Ask whom) {
+            return std::ranges::all_of(requests_.all(), [&](const Request& copy) {
+                return copy.chunk != chunk || now >= standstill_due(copy, whom);
+            });
+        };
+        if ((may(Ask::neighbour) && ask_again(now, choices(now, sources()), chunk, false, out)) ||
+            (may(Ask::offering_source) && ask_again(now, offering_sources(now), chunk, false, out))) {
             return context_.standstill.on_second_copy(now);
         }
     }

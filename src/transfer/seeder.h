@@ -81,6 +81,7 @@ class Seeder {
         bool asked = false;
         bool served = false;
         bool ignored = false;  // for longer than a node takes to ask: it fills no place until that one does
+        bool in_a_pause = false;  // anybody may have such a copy, of any chunk: it measures nothing and nobody
     };
     struct Seed {
         ChunkGrid grid;
@@ -123,6 +124,7 @@ class Seeder {
     [[nodiscard]] Instant counts_as_ignored(const OpenOffer& offer) const;
     [[nodiscard]] std::size_t offers_that_wait(const Seed& seed) const;
     [[nodiscard]] bool may_offer(Instant now, const Seed& seed) const;
+    [[nodiscard]] bool passes_on(Instant now, const NodeId& node) const;
     [[nodiscard]] std::map<NodeId, Leech>::iterator next_leech(Instant now, Seed& seed) const;
     static void open_offer(Instant now, Seed& seed, const NodeId& to, Leech& leech, ChunkIndex chunk, bool asked);
     /// False when no neighbour can be offered anything now.

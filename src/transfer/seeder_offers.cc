@@ -95,6 +95,13 @@ bool Seeder::may_offer(Instant now, const Seed& seed) const {
     return waiting < most && open < most * (1 + kOnTheWay);
 }
 
+/// As far as is known here: from earlier offers, or from this node's own requests to it in the last minute.
+bool Seeder::passes_on(Instant now, const NodeId& node) const {
+    const Peer* peer = context_.find_peer(node);
+    const bool failed_here = peer != nullptr && (now < peer->silent_until() || peer->quarantined(now));
+    return !failed_here && !keepers_.contains(node);
+}
+
 std::map<NodeId, Seeder::Leech>::iterator Seeder::next_leech(Instant now, Seed& seed) const {
     const std::size_t each = std::max<std::size_t>(1, offers_that_wait(seed) / seed.leeches.size());
     auto it = seed.leeches.upper_bound(last_offered_);
@@ -107,7 +114,7 @@ std::map<NodeId, Seeder::Leech>::iterator Seeder::next_leech(Instant now, Seed& 
         if (it == seed.leeches.end()) it = seed.leeches.begin();
         if (it->second.declined || it->second.open >= each || now < it->second.offer_from) continue;
         if (it->second.deceived || (it->second.mute && any_speaks)) continue;
-        if (!keepers_.contains(it->first)) return it;
+        if (passes_on(now, it->first)) return it;
         if (slow == seed.leeches.end()) slow = it;
     }
     return slow;
@@ -185,8 +192,14 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const Digest& di
     const auto leech = seed.leeches.find(from);
     if (leech != seed.leeches.end()) leech->second.hear(now);
     if (!seed.offering || leech == seed.leeches.end() || leech->second.declined) return Asked::freely;
-    // Without an open offer it waits for its turn; or for the registry, and what it was told of copies may be a lie.
-    if (seed.open.empty()) return seed.in_line || now < spreads_until(seed) ? Asked::elsewhere : Asked::freely;
+    if (seed.open.empty()) {
+        if (seed.in_line || now < spreads_until(seed)) return Asked::elsewhere;  // it waits for its turn
+        // It waits for the registry, and what it was told of copies may be a lie. But if all were served who ask now,
+        // the registry's next chunks would queue behind them (docs/decisions/0039).
+        open_offer(now, seed, from, leech->second, chunk, true);
+        seed.open.back().in_a_pause = true;
+        return Asked::offered;
+    }
     // With nothing else to send, a second copy costs nothing.
     const bool idle = all_offered(seed) && may_offer(now, seed);
     const Duration to_pass_on = line_.empty() ? OfferPace::kSlowMin : pace_.slow_after();
@@ -240,7 +253,7 @@ void Seeder::on_arrived(Instant now, Seed& seed, const NodeId& at, ChunkIndex ch
     const auto offer = std::ranges::find_if(
         seed.open, [&](const OpenOffer& o) { return o.to == at && o.chunk == chunk; });
     if (offer == seed.open.end()) return;
-    if (offer->asked) {  // else it had the chunk already
+    if (offer->asked && !offer->in_a_pause) {  // one that did not ask had the chunk already
         seed.first_copies.watch(now, chunk, at);
         pace_.on_arrived(now, offer->opened);
     }

@@ -94,9 +94,8 @@ namespace {
 
 /// Gets a blob from a registry, which the nodes 1 to 3 want.
 struct Fetcher : CoreRig {
-    Fetcher() : CoreRig(64) {
-        core.want(now, digest, grid.blob_size(), {}, {}, out);
-        core.on_opened(now, digest, {}, {}, out);
+    explicit Fetcher(bool with_chain = false) : CoreRig(64) {
+        start(with_chain);
         for (unsigned n = 1; n <= 3; ++n) interest(n);
     }
     void interest(unsigned n) { core.on_message(now, node(n), wire::Interest{digest, grid.blob_size(), 0}, out); }
@@ -177,6 +176,57 @@ TEST_CASE("a fetcher with nothing else to send gives a reader the chunk that a s
     CHECK_FALSE(asks(other, 11));
     rig.wait(300ms);
     CHECK(asks(other, 12));
+}
+
+TEST_CASE("a fetcher that waits for its registry sends one second copy of a chunk at a time") {
+    // It took on all who asked, and the first copy of the next chunk left 270 ms late.
+    Fetcher rig;
+    rig.interest(4);
+    rig.comes(0);
+    const NodeId first = rig.sent<wire::Offer>().at(0).first;
+    rig.take(first, 0);
+    std::vector<NodeId> others{node(1), node(2), node(3), node(4)};
+    std::erase(others, first);
+    const auto served = [&](const NodeId& asker) {
+        rig.out.clear();
+        rig.core.on_message(rig.now, asker, wire::GetChunk{7, rig.digest, rig.grid.blob_size(), 0, true}, rig.out);
+        return rig.all<ServeChunk>().size() == 1;
+    };
+    CHECK(served(others[0]));  // who has it first may give it to nobody
+    CHECK_FALSE(served(others[1]));
+    CHECK_FALSE(served(others[2]));
+    rig.core.on_served(rig.now, others[0], 7, true, rig.out);
+    rig.core.on_message(rig.now, others[0], wire::Have{rig.digest, {0}}, rig.out);
+    CHECK(served(others[1]));  // nor may that one
+}
+
+TEST_CASE("second copies in a pause of the registry do not shorten the time that a fetcher gives its offers") {
+    // A liar could ask for a chunk and say Have at once, as often as it liked.
+    Fetcher rig;
+    for (ChunkIndex chunk = 0; chunk < 2; ++chunk) {
+        rig.comes(chunk);
+        rig.wait(40ms);
+        rig.take(rig.sent<wire::Offer>().at(0).first, chunk);
+    }
+    for (int i = 0; i < 100; ++i) rig.take(node(1), 0);
+    rig.comes(2);
+    rig.wait(150ms);
+    CHECK(rig.sent<wire::Offer>().size() == 1);
+}
+
+TEST_CASE("who takes over from a fetcher offers its first chunks to others than a node that has left it waiting") {
+    // Chunk 0 went to a mute one, and all asked that one for it.
+    Fetcher rig(true);
+    rig.core.on_message(rig.now, node(1), wire::Have{rig.digest, {9}}, rig.out);
+    REQUIRE(rig.all<FetchChunk>().size() == 1);
+    rig.core.on_bytes(rig.now, node(1), rig.all<FetchChunk>()[0].request, 1);  // it trickles
+    rig.wait(500ms);
+    const auto taker_of = [&](ChunkIndex chunk) {
+        rig.comes(chunk);
+        return rig.sent<wire::Offer>().at(0).first;
+    };
+    for (ChunkIndex chunk = 0; chunk < 4; ++chunk) CHECK(taker_of(chunk) != node(1));
+    CHECK(taker_of(4) == node(1));  // the others have their share
 }
 
 TEST_CASE("a fetcher that begins anew offers the true chunks, to those that have given up the forged ones") {

@@ -1,5 +1,6 @@
 // Nothing comes to a node: whom it asks next, and when.
 #include "core_rig.h"
+#include "transfer/peer.h"
 
 namespace fastreg::transfer {
 namespace {
@@ -78,6 +79,46 @@ TEST_CASE("a second copy is asked of those that were silent only when nobody els
     REQUIRE(asked.size() == 2);
     CHECK(asked[0].from == node(3));
     CHECK(asked[1].from == node(2));
+}
+
+TEST_CASE("a node that was silent keeps a chunk from others for 50 ms when nothing else comes") {
+    // It alone had the chunk when it was asked. Others had it a moment later, and were asked after 200 ms.
+    CoreRig rig(64);
+    rig.start();
+    const auto gets = [&](unsigned n, ChunkIndex chunk) {
+        rig.core.on_message(rig.now, node(n), wire::Have{rig.digest, {chunk}}, rig.out);
+    };
+    const auto comes_from_2 = [&](ChunkIndex chunk) {
+        gets(2, chunk);
+        rig.wait(100ms);
+        REQUIRE(rig.all<FetchChunk>().back().from == node(2));
+        rig.arrive(rig.all<FetchChunk>().back());
+    };
+    for (const unsigned n : {1U, 2U}) rig.source(n, ChunkMap(64));
+    comes_from_2(0);
+    gets(1, 1);
+    rig.wait(450ms);  // node 1 does not answer
+    comes_from_2(1);
+    rig.wait(1s);
+
+    comes_from_2(2);
+    gets(1, 3);
+    const FetchChunk trial = rig.all<FetchChunk>().back();
+    REQUIRE(trial.from == node(1));
+    rig.out.clear();
+    gets(2, 3);
+    rig.wait(49ms);
+    CHECK(rig.all<FetchChunk>().empty());
+    SUBCASE("it stays silent") {
+        rig.wait(2ms);
+        REQUIRE(rig.all<FetchChunk>().size() == 1);
+        CHECK(rig.all<FetchChunk>()[0].from == node(2));
+    }
+    SUBCASE("it answers, and has the usual time") {
+        rig.core.on_bytes(rig.now, node(1), trial.request, kSignOfLife);
+        rig.wait(140ms);
+        CHECK(rig.all<FetchChunk>().empty());
+    }
 }
 
 TEST_CASE("while nothing comes, a source that offers each chunk once is asked, too; ten times a second at most") {
