@@ -213,9 +213,9 @@ class Download {
     void hedge(Instant now, Outbox& out);
     void end_standstill(Instant now, Outbox& out);
     /// All wait for the uplink of a source that offers each chunk once: it is never asked early.
-    enum class Ask { neighbour, offering_source };
-    /// From when this request does not speak against another one for its chunk.
-    [[nodiscard]] Instant standstill_due(const Request& request, Ask whom) const;
+    enum class CopyFrom { neighbour, offering_source };
+    /// When this request has been waited for long enough to ask `whom` for a second copy.
+    [[nodiscard]] Instant standstill_due(const Request& request, CopyFrom whom) const;
     /// Of the first of these that has it and was not asked yet, the silent last; false when there is none.
     bool ask_again(Instant now, const std::vector<Choice>& peers, ChunkIndex chunk, bool window, Outbox& out);
     [[nodiscard]] SecondCopies::Situation situation(Instant now) const;

@@ -71,9 +71,9 @@ void Download::hedge(Instant now, Outbox& out) {
     }
 }
 
-Instant Download::standstill_due(const Request& request, Ask whom) const {
+Instant Download::standstill_due(const Request& request, CopyFrom whom) const {
     if (!request.at_peer || !pacing_.measured()) return Instant::never();
-    if (whom == Ask::neighbour && request.doubtful && request.got < kSignOfLife) {
+    if (whom == CopyFrom::neighbour && request.doubtful && request.got < kSignOfLife) {
         return context_.standstill.due_if_doubtful(request.sent, context_.silent_after());
     }
     return context_.standstill.due(request.sent, context_.silent_after(), context_.patience.usual_wait());
@@ -81,15 +81,15 @@ Instant Download::standstill_due(const Request& request, Ask whom) const {
 
 void Download::end_standstill(Instant now, Outbox& out) {
     for (const Request& request : requests_.all()) {
-        if (request.trial || now < standstill_due(request, Ask::neighbour)) continue;
+        if (request.trial || now < standstill_due(request, CopyFrom::neighbour)) continue;
         const ChunkIndex chunk = request.chunk;
-        const auto may = [&](Ask whom) {
+        const auto all_due = [&](CopyFrom whom) {
             return std::ranges::all_of(requests_.all(), [&](const Request& copy) {
                 return copy.chunk != chunk || now >= standstill_due(copy, whom);
             });
         };
-        if ((may(Ask::neighbour) && ask_again(now, choices(now, sources()), chunk, false, out)) ||
-            (may(Ask::offering_source) && ask_again(now, offering_sources(now), chunk, false, out))) {
+        if ((all_due(CopyFrom::neighbour) && ask_again(now, choices(now, sources()), chunk, false, out)) ||
+            (all_due(CopyFrom::offering_source) && ask_again(now, offering_sources(now), chunk, false, out))) {
             return context_.standstill.on_second_copy(now);
         }
     }

@@ -88,8 +88,8 @@ void Download::plan_wake(Instant now) {
     }
     for (const Request& request : requests_.all()) {
         if (!pacing_.measured() || !request.at_peer) continue;
-        at(standstill_due(request, Ask::offering_source));
-        if (request.doubtful) at(standstill_due(request, Ask::neighbour));
+        at(standstill_due(request, CopyFrom::offering_source));
+        if (request.doubtful) at(standstill_due(request, CopyFrom::neighbour));
         if (!request.stale) at(request.sent + pacing_.tau() * 4);
         if (picker_.open_count() == 0) at(request.sent + pacing_.tau() * 2);
     }

@@ -81,7 +81,7 @@ class Seeder {
         bool asked = false;
         bool served = false;
         bool ignored = false;  // for longer than a node takes to ask: it fills no place until that one does
-        bool in_a_pause = false;  // anybody may have such a copy, of any chunk: it measures nothing and nobody
+        bool in_a_pause = false;  // taken unoffered while none was open; a liar could repeat it: no sample
     };
     struct Seed {
         ChunkGrid grid;
