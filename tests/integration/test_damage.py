@@ -6,7 +6,8 @@ import threading
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from harness import Mesh, check, digest_of, equal, file_of, flip, rotten_home, run_cases, until  # noqa: E402
+from harness import (SLOW_HOMES, Mesh, check, digest_of, equal, file_of, flip, rotten_home, run_cases,  # noqa: E402
+                     until)
 
 
 def resize(node, digest, size):
@@ -143,7 +144,7 @@ def test_a_damaged_manifest_is_answered_from_another_copy():
 def test_a_bit_flips_under_a_running_home():
     """It never spreads: the peer that is sent a bad chunk refuses it and says so, and the home reads its copy back,
     withdraws it and fetches a good one. Nobody called `verify`."""
-    with Mesh(3) as mesh:
+    with Mesh(3, *SLOW_HOMES) as mesh:
         layer, digest, puller, rotten = rotten_home(mesh, "d/bits")
         equal(puller.get(f"/v2/d/bits/blobs/{digest}").body, layer, "what a third node makes of it")
         until(lambda: "blob.doubted" in rotten.log_text(), "the home is told", 10)

@@ -10,7 +10,8 @@ import threading
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from harness import MANIFEST, Mesh, check, digest_of, equal, file_of, flip, rotten_home, run_cases, until  # noqa: E402
+from harness import (MANIFEST, SLOW_HOMES, Mesh, check, digest_of, equal, file_of, flip, rotten_home,  # noqa: E402
+                     run_cases, until)
 from upstream import mirrored, pull  # noqa: E402
 
 MIB = 1 << 20
@@ -372,7 +373,7 @@ def test_a_pull_whose_source_hangs():
 
 
 def test_a_peer_that_sent_bad_bytes_is_named():
-    with Mesh(3) as mesh:
+    with Mesh(3, *SLOW_HOMES) as mesh:
         layer, digest, puller, rotten = rotten_home(mesh, "a/b")
         equal(puller.get(f"/v2/a/b/blobs/{digest}").body, layer, "the layer")
         trail = why(puller, digest)
