@@ -175,6 +175,7 @@ Status Node::open_fronts() {
     options.gossip_options.members_max = config_.limits.members;
     options.directory_options.entries_max = config_.limits.directory_entries;
     options.transfer_options.receiving = receiving_;
+    options.sending = sending_;
     options.transfer_options.downloads_max = files_.downloads;
     options.transfer_options.inbound_max = config_.limits.inbound_requests_per_peer;
     Mac seed{};

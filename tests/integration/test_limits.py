@@ -94,6 +94,12 @@ def test_why_names_the_peer_that_is_slow():
         cause = until(slow, "why names it", 20)[0]
         check(cause["text"].startswith("node1 takes") and "upload-limit" in cause["do"], cause)
 
+        def limit():
+            causes = json.loads(mesh[1].cli("why", digest_of(layer), "--json", code=None).stdout)
+            return [cause for cause in causes if cause["cause"] == "held_to_rate"]
+        cause = until(limit, "that one names its limit", 5)[0]
+        check(cause["bytes_per_second"] == MIB and "upload-limit" in cause["do"], cause)
+
 
 def test_a_node_takes_no_more_than_it_may():
     """From other nodes and from other registries: to the wire they are the same."""

@@ -31,6 +31,7 @@ struct CoreOptions {
     directory::Options directory_options;
     repo::Options repo_options;
     transfer::Options transfer_options;
+    std::shared_ptr<const Pacer> sending{};  // which the transports keep to; may be none
     Duration gc_grace = 24h;  // between the two looks that find no link to a blob
     std::uint64_t pass_memory = 128ULL << 20U;  // for blobs that there is no room to keep
     /// The mesh knows this node in `seen`, a boot epoch that is over its own: a restored data directory. Starts the

@@ -357,6 +357,7 @@ NodeFacts node_facts(const Core& core) {
     node.downloads = core.transfer().active_downloads();
     node.downloads_max = core.options().transfer_options.downloads_max;
     if (const auto& pacer = core.options().transfer_options.receiving) node.download_limit = pacer->rate();
+    if (const auto& pacer = core.options().sending) node.upload_limit = pacer->rate();
     if (core.handoff().begun()) node.handoff_waits_for = core.handoff().progress().waits_for;
     return node;
 }

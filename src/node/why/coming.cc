@@ -117,7 +117,7 @@ void why_slow(const BlobFacts& blob, Causes& causes) {
     causes.plain(cause::kPeerSlow,
                  node_in_words(blob.who(slowest->node)) + " takes " + span_in_words(slowest->chunk_takes) +
                      " for a chunk, and has " + count_of(slowest->asked, "chunk") + " of it to send.",
-                 "Look at that node: its `upload-limit`, its disk, and the network between the two.")
+                 "`fastreg why` on that node names its `upload-limit`; else its disk, or the network between the two.")
         .with("node_id", slowest->node.str())
         .with("chunk_ms", static_cast<std::uint64_t>(millis_of(slowest->chunk_takes)));
 }
@@ -175,6 +175,15 @@ void why_coming(const NodeFacts& node, const BlobFacts& blob, Causes& causes) {
                        "`fastreg peers`; `nc -vz HOST 7947` from here: chunks go over the transfer port.")
             .with("nodes", lost.ids);
     }
+}
+
+void why_upload_limit(const NodeFacts& node, const BlobFacts& blob, Causes& causes) {
+    if (!blob.serving || node.upload_limit == 0) return;
+    causes.plain(cause::kHeldToRate,
+                 "Peers are fetching it, and this node sends them at most " + human_bytes(node.upload_limit) +
+                     " a second of all blobs together.",
+                 "Raise or drop `upload-limit`; SIGHUP is enough.")
+        .with("bytes_per_second", node.upload_limit);
 }
 
 void why_peers(const BlobFacts& blob, Causes& causes) {

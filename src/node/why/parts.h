@@ -10,6 +10,7 @@ namespace fastreg::node {
 void why_here(const NodeFacts& node, const BlobFacts& blob, Causes& causes);
 // why/coming.cc: one that is being pulled: how far, and what it waits for; and the peers to be asked for one.
 void why_coming(const NodeFacts& node, const BlobFacts& blob, Causes& causes);
+void why_upload_limit(const NodeFacts& node, const BlobFacts& blob, Causes& causes);
 void why_peers(const BlobFacts& blob, Causes& causes);
 // why/away.cc: one that is neither: who has it, and what stands in the way.
 void why_away(const NodeFacts& node, const BlobFacts& blob, Causes& causes);

@@ -81,7 +81,8 @@ struct NodeFacts {
     std::size_t downloads_max = 0;
     std::size_t blocks = 0;                // of the receive pool
     std::size_t blocks_free = 0;
-    std::uint64_t download_limit = 0;  // bytes a second; 0: none
+    std::uint64_t download_limit = 0;      // bytes a second; 0: none
+    std::uint64_t upload_limit = 0;        // the same
     std::string handoff_waits_for;         // of a node that drains
     static constexpr std::size_t kAwayMax = 16;
 };
