@@ -70,7 +70,9 @@ Result<std::vector<NodeId>> choose_nodes(std::string_view wanted, const Digest& 
     if (wanted.empty()) return std::vector<NodeId>{self.id};
     std::vector<const Member*> alive{&self};
     for (const Member& member : others) {
-        if (member.state == MemberState::alive && member.id != self.id) alive.push_back(&member);
+        // One that is suspected gets the image or is listed as failed; a number is filled with others.
+        const bool suspect = member.state == MemberState::suspect && count == 0;
+        if ((member.state == MemberState::alive || suspect) && member.id != self.id) alive.push_back(&member);
     }
     if (wanted.starts_with(kZoneWord)) {
         std::set<std::string> zones;

@@ -64,6 +64,16 @@ TEST_CASE("an image is brought to all nodes that are alive, to those of a zone, 
     CHECK(nowhere.error().what.find("even, odd") != std::string::npos);
 }
 
+TEST_CASE("a node that is suspected at that moment is one of all, and of its zone") {
+    // It was left out, and the command said that all had the image.
+    auto others = members(4);
+    others[3].state = MemberState::suspect;
+    const auto chosen = [&](std::string_view wanted) { return *choose_nodes(wanted, kImage, others.front(), others); };
+    CHECK(chosen("all").size() == 4);
+    CHECK(chosen("zone:even").size() == 2);
+    CHECK(std::ranges::count(chosen("3"), others[3].id) == 0);
+}
+
 TEST_CASE("words that mean nothing are refused before anybody is asked for the image") {
     // "no such image" behind a misspelt --nodes sends people to look for the image.
     Ordered node;
