@@ -190,6 +190,13 @@ class Swarm:
         os.unlink(path)
         return blob
 
+    @staticmethod
+    def copy_to(nodes, blobs):
+        """Each of these nodes has them when this returns."""
+        for node, wanted in zip(nodes, wanted_by_all(nodes, blobs)):
+            for blob in wanted:
+                rig.pull(blob.url, blob.size, node.ns)
+
     def many_blobs(self, url, count, size=4096):
         """Where `count` new small blobs are, pushed to the source."""
         urls = []
