@@ -11,6 +11,7 @@ void Peer::on_round_trip(Duration took) {
 
 void Peer::on_chunk_arrived(Duration took) {
     samples_[sample_count_++ % kSamples] = took;
+    gave_since_overdue_ = true;
     add_to_service(took);
 }
 
@@ -58,6 +59,11 @@ void Peer::put_on_probation(Instant now, Duration until_next_trial) {
     probation_ = true;
     moved_ = true;
     avoid(now + until_next_trial);
+}
+
+void Peer::name_as_overdue(Instant now) {
+    overdue_until_ = now + kToldSilent;
+    gave_since_overdue_ = false;
 }
 
 void Peer::end_probation() {

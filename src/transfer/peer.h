@@ -58,12 +58,16 @@ class Peer {
     void name_as_silent(Instant now) { silent_until_ = now + kToldSilent; }
     /// It left a request unanswered for as long as a silent link is kept. No byte ends that: who withholds one chunk
     /// gives the others.
-    void name_as_overdue(Instant now) { overdue_until_ = now + kToldSilent; }
+    void name_as_overdue(Instant now);
     [[nodiscard]] bool overdue(Instant now) const { return now < overdue_until_; }
     /// Until when operators are told of either.
     [[nodiscard]] Instant silent_until() const { return std::max(silent_until_, overdue_until_); }
     /// On probation, or told of so. Who is always overtaken within 400 ms is never put on probation.
     [[nodiscard]] bool was_silent(Instant now) const { return probation_ || now < silent_until(); }
+    /// The same, and no chunk has come from it since. A node that was cut off finds all others overdue.
+    [[nodiscard]] bool doubtful(Instant now) const {
+        return probation_ || now < silent_until_ || (overdue(now) && !gave_since_overdue_);
+    }
     /// It turns away a request for a chunk that it has not offered. That ends a probation, too: the next byte comes
     /// with this node's next turn, after all other nodes have had theirs.
     void on_refusal(Instant now);
@@ -118,6 +122,7 @@ class Peer {
     bool moved_ = false;
     Instant silent_until_{};
     Instant overdue_until_{};
+    bool gave_since_overdue_ = false;
     Instant refused_at_{};
     Instant avoid_until_{};
     Instant quarantine_until_{};

@@ -15,7 +15,7 @@ Request& Requests::add(Instant now, Context& context, const NodeId& from, ChunkI
     request.from = from;
     request.chunk = chunk;
     request.sent = now;
-    request.doubtful = context.peer(from).was_silent(now);
+    request.doubtful = context.peer(from).doubtful(now);
     ++context.in_flight;
     context.on_request(now, from);
     all_.push_back(request);

@@ -23,7 +23,7 @@ struct Request {
     bool extra = false;      // a second copy: hedge or end-game
     bool trial = false;      // by its sender's links (FetchChunk::trial)
     bool offered = false;    // by the first source: it is the only one that gives it now
-    bool doubtful = false;   // its peer had been silent before (Peer::was_silent)
+    bool doubtful = false;   // when it was sent (Peer::doubtful)
     bool stale = false;      // older than 4 tau
     bool abandoned = false;  // its peer fell silent; the chunk is open again
 };

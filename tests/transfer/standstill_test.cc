@@ -121,6 +121,39 @@ TEST_CASE("a node that was silent keeps a chunk from others for 50 ms when nothi
     }
 }
 
+TEST_CASE("a node that has given a chunk since it was overdue has the usual time again") {
+    // One that had been cut off asked for second copies after 50 ms for a minute, and was the last of its fan-out.
+    CoreRig rig(64);
+    rig.start();
+    const auto gets = [&](unsigned n, ChunkIndex chunk) {
+        rig.core.on_message(rig.now, node(n), wire::Have{rig.digest, {chunk}}, rig.out);
+    };
+    const auto comes_from = [&](unsigned n, ChunkIndex chunk) {
+        gets(n, chunk);
+        rig.wait(100ms);
+        REQUIRE(rig.all<FetchChunk>().back().from == node(n));
+        rig.arrive(rig.all<FetchChunk>().back());
+    };
+    for (const unsigned n : {1U, 2U}) rig.source(n, ChunkMap(64));
+    comes_from(2, 0);
+    gets(1, 1);
+    comes_from(2, 2);
+    gets(2, 1);
+    rig.wait(100ms);
+    comes_from(2, 1);  // node 1 never answers for this one
+    rig.wait(3s);
+    REQUIRE(rig.core.overdue(rig.now, node(1)));
+
+    comes_from(1, 3);
+    CHECK(rig.core.overdue(rig.now, node(1)));  // operators are told of it as before
+    gets(1, 4);
+    REQUIRE(rig.all<FetchChunk>().back().from == node(1));
+    rig.out.clear();
+    gets(2, 4);
+    rig.wait(140ms);
+    CHECK(rig.all<FetchChunk>().empty());
+}
+
 TEST_CASE("while nothing comes, a source that offers each chunk once is asked, too; ten times a second at most") {
     // It had given the chunk to one that withholds it, had nothing else to send, and was left alone for 500 ms.
     LastChunk rig;
