@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "transfer/seeder.h"
+#include "transfer/unoffered.h"
 
 namespace fastreg::transfer {
 namespace {
@@ -12,7 +13,6 @@ constexpr ChunkIndex kWorthOffering = 8;  // chunks
 constexpr std::size_t kOnTheWay = 2;
 /// More offers that wait. With the usual 4 they leave 2 of the 8 upload slots to readers of other, small blobs.
 constexpr std::size_t kForSeveralBlobs = 2;
-constexpr std::size_t kOpenEach = 4;
 constexpr Duration kNothingNew = 500ms;  // from the registry: until more comes this node is a source like any other
 
 }  // namespace
@@ -200,12 +200,13 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const Digest& di
         seed.open.back().in_a_pause = true;
         return Asked::offered;
     }
-    // With nothing else to send, a second copy costs nothing.
-    const bool idle = all_offered(seed) && may_offer(now, seed);
-    const Duration to_pass_on = line_.empty() ? OfferPace::kSlowMin : pace_.slow_after();
-    const Instant fresh = now - (idle ? std::min(to_pass_on, pace_.ignored_after()) : to_pass_on);
-    bool under_way = false;
-    bool stuck = false;  // at a slow node
+    UnofferedRequest request{.urgent = urgent,
+                             .open_to_asker = leech->second.open,
+                             .room = may_offer(now, seed),
+                             .all_offered = all_offered(seed),
+                             .has_copy = seed.first_copies.copies(chunk) > 0};
+    const Instant fresh = now - request.time_to_pass_on(pace_, !line_.empty());
+    request.just_taken = seed.first_copies.taken_after(chunk, fresh);
     for (OpenOffer& offer : seed.open) {
         if (offer.chunk != chunk) continue;
         if (offer.to == from && offer.served) return Asked::freely;  // what it got did not hold
@@ -215,13 +216,9 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const Digest& di
             offer.ignored = false;
             return Asked::offered;
         }
-        (offer.since > fresh ? under_way : stuck) = true;
+        (offer.since > fresh ? request.under_way : request.stuck) = true;
     }
-    if (under_way || leech->second.open >= kOpenEach) return Asked::elsewhere;
-    // Copies at nodes that do not pass them on are no other source for a reader that waits.
-    const bool passed_on = seed.first_copies.taken_after(chunk, fresh);
-    if (seed.first_copies.copies(chunk) > 0 && (!(urgent || idle) || passed_on)) return Asked::elsewhere;
-    if (!urgent && !stuck && !may_offer(now, seed)) return Asked::elsewhere;
+    if (!request.is_served()) return Asked::elsewhere;
     seed.first_copies.on_given_again(chunk, keepers_);
     open_offer(now, seed, from, leech->second, chunk, true);
     return Asked::offered;

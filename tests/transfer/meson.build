@@ -23,6 +23,7 @@ test('transfer', executable(
   'swarm_sim.cc',
   'swarm_test.cc',
   'swarm_zones_test.cc',
+  'unoffered_test.cc',
   'uploader_test.cc',
   'urgent_window_test.cc',
   'zone_share_test.cc',

@@ -1,0 +1,44 @@
+// Whether a source that offers each chunk once serves a request for one that it has not offered to that node. Each
+// second copy that it sends costs all nodes a chunk's time. The rules are in docs/PROTOCOL.md, "First source". A value.
+#pragma once
+
+#include <algorithm>
+#include <cstddef>
+
+#include "base/instant.h"
+#include "transfer/offer_pace.h"
+
+namespace fastreg::transfer {
+
+struct UnofferedRequest {
+    bool urgent = false;            // a reader waits for the chunk
+    std::size_t open_to_asker = 0;  // offers that the node that asks was not sent yet
+
+    bool room = false;         // the source may open another offer
+    bool all_offered = false;  // and has no chunk, of any blob, to make one of
+
+    bool under_way = false;  // the chunk is offered to another node, which has time left to pass it on
+    bool stuck = false;      // or to one whose time is over
+    bool has_copy = false;   // a neighbour says that it has the chunk
+    bool just_taken = false;  // one that has time left to pass it on
+
+    /// With nothing else to send, a second copy costs nothing.
+    [[nodiscard]] bool source_is_idle() const { return room && all_offered; }
+
+    /// How long a node has to pass a chunk on. `blobs_wait`: for their turn at the offers.
+    [[nodiscard]] Duration time_to_pass_on(const OfferPace& pace, bool blobs_wait) const {
+        const Duration usual = blobs_wait ? pace.slow_after() : OfferPace::kSlowMin;
+        return source_is_idle() ? std::min(usual, pace.ignored_after()) : usual;
+    }
+
+    [[nodiscard]] bool is_served() const {
+        if (under_way || open_to_asker >= kOpenEach) return false;
+        // Copies at nodes that do not pass them on are no other source for a reader that waits.
+        if (has_copy && (just_taken || !(urgent || source_is_idle()))) return false;
+        return urgent || stuck || room;
+    }
+
+    static constexpr std::size_t kOpenEach = 4;
+};
+
+}  // namespace fastreg::transfer

@@ -1,0 +1,42 @@
+// Whom a source that offers serves without an offer.
+#include "transfer/unoffered.h"
+
+#include <doctest/doctest.h>
+
+namespace fastreg::transfer {
+
+TEST_CASE("a chunk that nobody has is served when there is room, when a reader waits, or when its taker is stuck") {
+    CHECK_FALSE(UnofferedRequest{}.is_served());
+    CHECK(UnofferedRequest{.room = true}.is_served());
+    CHECK(UnofferedRequest{.urgent = true}.is_served());
+    CHECK(UnofferedRequest{.stuck = true}.is_served());
+}
+
+TEST_CASE("a chunk that is on its way to another node is not sent twice, whoever waits") {
+    CHECK_FALSE(UnofferedRequest{.urgent = true, .room = true, .all_offered = true, .under_way = true}.is_served());
+}
+
+TEST_CASE("a chunk that a neighbour keeps to itself is sent again for a reader, or by an idle source") {
+    UnofferedRequest request{.room = true, .has_copy = true};
+    CHECK_FALSE(request.is_served());
+    SUBCASE("a reader waits") { request.urgent = true; }
+    SUBCASE("idle") { request.all_offered = true; }
+    CHECK(request.is_served());
+    request.just_taken = true;
+    CHECK_FALSE(request.is_served());
+}
+
+TEST_CASE("one node cannot take all of a source by calling its requests urgent") {
+    CHECK(UnofferedRequest{.urgent = true, .open_to_asker = 3}.is_served());
+    CHECK_FALSE(UnofferedRequest{.urgent = true, .open_to_asker = 4}.is_served());
+}
+
+TEST_CASE("a taker has less time to pass a chunk on when the source is idle, and more when other blobs wait") {
+    const OfferPace pace;
+    const Duration usual = UnofferedRequest{}.time_to_pass_on(pace, false);
+    CHECK(usual == 500ms);
+    CHECK(UnofferedRequest{.room = true, .all_offered = true}.time_to_pass_on(pace, false) < usual);
+    CHECK(UnofferedRequest{}.time_to_pass_on(pace, true) > usual);
+}
+
+}  // namespace fastreg::transfer
