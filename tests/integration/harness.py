@@ -335,8 +335,8 @@ SLOW_HOMES = ("--upload-limit", "2MiB")  # or one home may have given a whole la
 
 
 def rotten_home(mesh, repo):
-    """Pushes a layer to node 1 of three, which have SLOW_HOMES. (layer, digest, the node without it, the other home: a
-    bit of each of its chunks is flipped)"""
+    """Pushes a layer to node 1 of three: see SLOW_HOMES. (layer, digest, the node without it, the other home: a bit of
+    each of its chunks is flipped)"""
     layer = os.urandom(4_000_000)
     digest = mesh[1].push_blob(repo, layer)
     until(lambda: sum(os.path.exists(file_of(node, digest)) for node in mesh.nodes) == 2, "two homes")

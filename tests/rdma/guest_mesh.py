@@ -18,7 +18,7 @@ import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.join(ROOT, "tests", "integration"))
-from harness import SLOW_HOMES, Mesh, Node, Skip, check, digest_of, equal, rotten_home, run_cases, until  # noqa: E402
+from harness import Mesh, Node, Skip, check, digest_of, equal, rotten_home, run_cases, until  # noqa: E402
 
 ADDR, DEV, NET = os.environ["FR_RDMA_ADDR"], os.environ["FR_RDMA_DEV"], os.environ["FR_RDMA_NET"]
 SMALL = ["--rdma-landing-slots", "16", "--rdma-source-slots", "8", "--store-min-free", "0", "--replicas", "1"]
@@ -343,7 +343,7 @@ def test_an_address_where_nobody_answers():
 
 def test_a_home_whose_disk_flipped_bits():
     """What lands is believed no more than what comes by TCP: it is refused, its sender named, and another one asked."""
-    with Mesh(3, *RDMA[:-1], "2", *SLOW_HOMES) as mesh:
+    with Mesh(3, *RDMA[:-1], "2") as mesh:
         layer, digest, puller, rotten = rotten_home(mesh, "a/b")
         by_rdma_again(rotten, puller)  # while a link is made, chunks go by TCP
         sent = rdma_bytes(rotten, "out")
