@@ -85,34 +85,34 @@ open(sys.argv[3], "wb").write(lt.bencode(made.generate()))
 
 def whole_blobs(mesh, path, digest, size):
     """FastReg nodes without chunks from many: each takes the whole blob from one that is finished, which serves one at a
-    time. Who is next is known to all at once and for nothing, which no real system has."""
-    source = mesh.rig.node("whole0", mesh.hosts[0], mesh.address(0))
-    rig.push(source.url, "bench/whole", path, digest, source.ns)
-    free, waiting, ends, threads = [source], list(range(1, mesh.count + 1)), {}, []
+    time. Who is next is known to all beforehand, which no real system has: a binomial tree."""
+    nodes = [mesh.rig.node("whole0", mesh.hosts[0], mesh.address(0))]
+    rig.push(nodes[0].url, "bench/whole", path, digest, nodes[0].ns)
+    takers = {number: [] for number in range(mesh.count + 1)}
+    for number in range(1, mesh.count + 1):
+        holder = number - (1 << number.bit_length() - 1)
+        takers[holder].append(number)
+        nodes.append(mesh.rig.node(f"whole{number}", mesh.hosts[number], mesh.address(number),
+                                   flags=("--upstream-url", nodes[holder].url)))
+    ends = {}
     busy, begin = swarm.processors(), time.monotonic()
 
-    def fetch(number, holder, node):
-        body = mesh.body(number, 0)
-        rig.run("curl", "-sS", "--fail-with-body", "-o", body, f"{node.url}/v2/bench/whole/blobs/{digest}", ns=node.ns)
-        ends[number] = time.monotonic() - begin
-        if rig.digest_of_file(body) != digest:
-            raise RuntimeError(f"host {number} was given wrong bytes")
-        os.unlink(body)
-        free.extend([node, holder])
-    while len(ends) < mesh.count:
-        while free and waiting:
-            number, holder = waiting.pop(0), free.pop(0)
-            # Not by its thread, with which it would end.
-            node = mesh.rig.node(f"whole{number}", mesh.hosts[number], mesh.address(number),
-                                 flags=("--upstream-url", holder.url))
-            threads.append(swarm.in_background(lambda words=(number, holder, node): fetch(*words)))
-        if not any(thread.is_alive() for thread in threads) and not free and len(ends) < mesh.count:
-            raise RuntimeError("a host did not get the blob")
-        time.sleep(0.01)
+    def pass_on(holder):
+        threads = []
+        for number in takers[holder]:
+            rig.run("curl", "-sS", "--fail-with-body", "-o", mesh.body(number, 0),
+                    f"{nodes[number].url}/v2/bench/whole/blobs/{digest}", ns=nodes[number].ns)
+            ends[number] = time.monotonic() - begin
+            threads.append(swarm.in_background(lambda taker=number: pass_on(taker)))
+        for thread in threads:
+            thread.join()
+    pass_on(0)
     busy = swarm.processors(busy)
-    for thread in threads:
-        thread.join()
-    for node in {id(node): node for node in free}.values():
+    for number in range(1, mesh.count + 1):
+        if number not in ends or rig.digest_of_file(mesh.body(number, 0)) != digest:
+            raise RuntimeError(f"host {number} did not get the right bytes")
+        os.unlink(mesh.body(number, 0))
+    for node in nodes:
         node.stop()
         shutil.rmtree(node.dir)
     return [ends[number] for number in range(1, mesh.count + 1)], busy
