@@ -67,6 +67,15 @@ def test_every_system_brings_the_blob_over_the_same_links():
     equal(namespaces(rig) + folders(rig) + processes(rig), [], "left behind")
 
 
+def test_with_more_copies_at_the_start_the_source_sends_a_part():
+    """There was one copy whatever was asked for, and the source sent all of it."""
+    rig = start("--rate", "8", "--size", "4", "--copies", "3")
+    said = rig.communicate(timeout=120 * PATIENCE)[0]
+    equal(rig.returncode, 0, said)
+    sent = float(re.search(r"^fastreg(?: +\S+){3} +(\S+)", said, re.M)[1])
+    check(sent < 1, said)
+
+
 def test_the_profile_accounts_for_the_time_of_each_node():
     """From its own beginning, which for some is later."""
     rig = start("--rate", "20", "--size", "6", "--stagger", "0.5", "--profile")
