@@ -24,6 +24,19 @@ struct LastChunk : CoreRig {
     }
 };
 
+/// The neighbours get their chunks one at a time, as behind a slow registry.
+struct FewChunks : CoreRig {
+    FewChunks() : CoreRig(64) { start(); }
+    void gets(unsigned n, ChunkIndex chunk) { core.on_message(now, node(n), wire::Have{digest, {chunk}}, out); }
+    /// That node gets it, is asked for it, and takes 100 ms.
+    void comes_from(unsigned n, ChunkIndex chunk) {
+        gets(n, chunk);
+        wait(100ms);
+        REQUIRE(all<FetchChunk>().back().from == node(n));
+        arrive(all<FetchChunk>().back());
+    }
+};
+
 }  // namespace
 
 TEST_CASE("while nothing comes, one more peer is asked every 100 ms, beyond the share of the end-game") {
@@ -48,15 +61,11 @@ TEST_CASE("while nothing comes, one more peer is asked every 100 ms, beyond the 
 
 TEST_CASE("a second copy is asked of those that were silent only when nobody else has it") {
     // Behind a registry few chunks can be had at a time. Three that trickle were asked for one of them in turn.
-    CoreRig rig(64);
-    rig.start();
+    FewChunks rig;
     const auto only = [](ChunkIndex chunk) {
         ChunkMap map(64);
         map.set(chunk);
         return map;
-    };
-    const auto gets = [&](unsigned n, ChunkIndex chunk) {
-        rig.core.on_message(rig.now, node(n), wire::Have{rig.digest, {chunk}}, rig.out);
     };
     const auto comes_after = [&](Duration span) {
         rig.wait(span);
@@ -67,12 +76,12 @@ TEST_CASE("a second copy is asked of those that were silent only when nobody els
     rig.source(3, only(2));
     comes_after(390ms);  // the worst choice by its times
     rig.source(2, only(1));
-    gets(1, 1);
+    rig.gets(1, 1);
     comes_after(210ms);  // from node 1; node 2 never answers
     rig.wait(3s);
 
-    gets(1, 9);
-    for (const unsigned n : {2U, 3U}) gets(n, 9);
+    rig.gets(1, 9);
+    for (const unsigned n : {2U, 3U}) rig.gets(n, 9);
     rig.out.clear();
     rig.wait(399ms);
     const auto asked = rig.all<FetchChunk>();
@@ -83,30 +92,20 @@ TEST_CASE("a second copy is asked of those that were silent only when nobody els
 
 TEST_CASE("a node that was silent keeps a chunk from others for 50 ms when nothing else comes") {
     // It alone had the chunk when it was asked. Others had it a moment later, and were asked after 200 ms.
-    CoreRig rig(64);
-    rig.start();
-    const auto gets = [&](unsigned n, ChunkIndex chunk) {
-        rig.core.on_message(rig.now, node(n), wire::Have{rig.digest, {chunk}}, rig.out);
-    };
-    const auto comes_from_2 = [&](ChunkIndex chunk) {
-        gets(2, chunk);
-        rig.wait(100ms);
-        REQUIRE(rig.all<FetchChunk>().back().from == node(2));
-        rig.arrive(rig.all<FetchChunk>().back());
-    };
+    FewChunks rig;
     for (const unsigned n : {1U, 2U}) rig.source(n, ChunkMap(64));
-    comes_from_2(0);
-    gets(1, 1);
+    rig.comes_from(2, 0);
+    rig.gets(1, 1);
     rig.wait(450ms);  // node 1 does not answer
-    comes_from_2(1);
+    rig.comes_from(2, 1);
     rig.wait(1s);
 
-    comes_from_2(2);
-    gets(1, 3);
+    rig.comes_from(2, 2);
+    rig.gets(1, 3);
     const FetchChunk trial = rig.all<FetchChunk>().back();
     REQUIRE(trial.from == node(1));
     rig.out.clear();
-    gets(2, 3);
+    rig.gets(2, 3);
     rig.wait(49ms);
     CHECK(rig.all<FetchChunk>().empty());
     SUBCASE("it stays silent") {
@@ -123,33 +122,23 @@ TEST_CASE("a node that was silent keeps a chunk from others for 50 ms when nothi
 
 TEST_CASE("a node that has given a chunk since it was overdue has the usual time again") {
     // One that had been cut off asked for second copies after 50 ms for a minute, and was the last of its fan-out.
-    CoreRig rig(64);
-    rig.start();
-    const auto gets = [&](unsigned n, ChunkIndex chunk) {
-        rig.core.on_message(rig.now, node(n), wire::Have{rig.digest, {chunk}}, rig.out);
-    };
-    const auto comes_from = [&](unsigned n, ChunkIndex chunk) {
-        gets(n, chunk);
-        rig.wait(100ms);
-        REQUIRE(rig.all<FetchChunk>().back().from == node(n));
-        rig.arrive(rig.all<FetchChunk>().back());
-    };
+    FewChunks rig;
     for (const unsigned n : {1U, 2U}) rig.source(n, ChunkMap(64));
-    comes_from(2, 0);
-    gets(1, 1);
-    comes_from(2, 2);
-    gets(2, 1);
+    rig.comes_from(2, 0);
+    rig.gets(1, 1);
+    rig.comes_from(2, 2);
+    rig.gets(2, 1);
     rig.wait(100ms);
-    comes_from(2, 1);  // node 1 never answers for this one
+    rig.comes_from(2, 1);  // node 1 never answers for this one
     rig.wait(3s);
     REQUIRE(rig.core.overdue(rig.now, node(1)));
 
-    comes_from(1, 3);
+    rig.comes_from(1, 3);
     CHECK(rig.core.overdue(rig.now, node(1)));  // operators are told of it as before
-    gets(1, 4);
+    rig.gets(1, 4);
     REQUIRE(rig.all<FetchChunk>().back().from == node(1));
     rig.out.clear();
-    gets(2, 4);
+    rig.gets(2, 4);
     rig.wait(140ms);
     CHECK(rig.all<FetchChunk>().empty());
 }

@@ -68,31 +68,31 @@ Result<std::vector<NodeId>> choose_nodes(std::string_view wanted, const Digest& 
                                          const std::vector<Member>& others) {
     FR_TRY_ASSIGN(const std::size_t count, read_count(wanted));
     if (wanted.empty()) return std::vector<NodeId>{self.id};
-    std::vector<const Member*> alive{&self};
+    std::vector<const Member*> chosen{&self};
     for (const Member& member : others) {
         // One that is suspected gets the image or is listed as failed; a number is filled with others.
         const bool suspect = member.state == MemberState::suspect && count == 0;
-        if ((member.state == MemberState::alive || suspect) && member.id != self.id) alive.push_back(&member);
+        if ((member.state == MemberState::alive || suspect) && member.id != self.id) chosen.push_back(&member);
     }
     if (wanted.starts_with(kZoneWord)) {
         std::set<std::string> zones;
-        for (const Member* member : alive) zones.insert(member->zone.empty() ? "(none)" : member->zone);
-        std::erase_if(alive, [&](const Member* member) { return member->zone != wanted.substr(kZoneWord.size()); });
-        if (alive.empty()) {
+        for (const Member* member : chosen) zones.insert(member->zone.empty() ? "(none)" : member->zone);
+        std::erase_if(chosen, [&](const Member* member) { return member->zone != wanted.substr(kZoneWord.size()); });
+        if (chosen.empty()) {
             return fail(Errc::not_found, "no node of zone '" + std::string(wanted.substr(kZoneWord.size())) +
                                              "' is alive; there are: " + joined(zones));
         }
     } else if (count > 0) {
-        if (count > alive.size()) {
+        if (count > chosen.size()) {
             return fail(Errc::not_found, "there are not " + std::to_string(count) + " nodes alive, but " +
-                                             std::to_string(alive.size()));
+                                             std::to_string(chosen.size()));
         }
         const ShardId shard = shard_of(image);
-        std::ranges::sort(alive, std::greater<>(), [&](const Member* m) { return owner_weight(shard, m->id); });
-        alive.resize(count);
+        std::ranges::sort(chosen, std::greater<>(), [&](const Member* m) { return owner_weight(shard, m->id); });
+        chosen.resize(count);
     }
     std::vector<NodeId> ids;
-    for (const Member* member : alive) ids.push_back(member->id);
+    for (const Member* member : chosen) ids.push_back(member->id);
     std::ranges::sort(ids);
     return ids;
 }

@@ -17,7 +17,7 @@
 namespace fastreg::node {
 
 /// "all"; "zone:NAME"; a number N: the same N nodes each time for the same image; "": this node alone. In the order of
-/// their ids; of the first two also those that are suspected.
+/// their ids; "all" and a zone include those that are suspected.
 /// Errors: invalid_argument; not_found when no such node is alive.
 [[nodiscard]] Result<std::vector<NodeId>> choose_nodes(std::string_view wanted, const Digest& image, const Member& self,
                                                        const std::vector<Member>& others);
