@@ -211,6 +211,12 @@ class Download {
     void mark_stale(Instant now);
     bool ask_endgame(Instant now, const std::vector<Choice>& peers, Outbox& out);
     void hedge(Instant now, Outbox& out);
+    /// It gets the blob from a registry and offers it, in this zone; and a first chunk has come, from whomever.
+    [[nodiscard]] bool is_fetcher_to_ask(const Neighbour& neighbour) const;
+    /// One that is asked of nobody, a reader's before others; or else a second copy.
+    [[nodiscard]] std::optional<ChunkIndex> chunk_for_fetcher(Instant now, const Neighbour& fetcher) const;
+    /// Only while nothing comes to this node.
+    bool ask_fetcher(Instant now, Outbox& out);
     void end_standstill(Instant now, Outbox& out);
     /// All wait for the uplink of a source that offers each chunk once: it is never asked early.
     enum class CopyFrom { neighbour, offering_source };

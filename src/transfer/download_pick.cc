@@ -40,8 +40,11 @@ std::vector<Download::Choice> Download::choices(Instant now, std::size_t source_
         const Neighbour* source = swarm_.find(request.from);
         return request.counted && source != nullptr && !source->offering;
     });
+    // What a fetcher has to spare is for those that stand still.
+    const bool lately = now < stored_at_ + context_.silent_after() / 2;
     std::vector<Choice> peers;
     for (auto& [node, neighbour] : swarm_.all()) {
+        if (lately && is_fetcher_to_ask(neighbour)) continue;
         if (!neighbour.answered || neighbour.has.set_count() == 0 || goes_by_old_chain(neighbour)) continue;
         if (window_ == 0 && neighbour.offering && !(starving && quiet(now, node, neighbour))) continue;
         if (window_ == 0 && neighbour.far && !room_abroad()) continue;
@@ -91,9 +94,10 @@ bool Download::request_one(Instant now, Outbox& out) {
     if (window_ > 0) return ask_passing(now, choices(now, sources()), out);
     if (take_offer(now, out)) return true;
     const std::vector<Choice> peers = choices(now, sources());
-    if (picker_.open_count() == 0) return ask_endgame(now, peers, out);
-    if (ask_deciding(now, peers, out)) return true;
-    return ask_window(now, peers, out) || (!peers.empty() && ask_next(now, peers, out));
+    // The fetcher last: anybody can say that it is one, and two could turn a request away by turns.
+    if (picker_.open_count() == 0) return ask_endgame(now, peers, out) || ask_fetcher(now, out);
+    if (ask_deciding(now, peers, out) || ask_window(now, peers, out)) return true;
+    return (!peers.empty() && ask_next(now, peers, out)) || ask_fetcher(now, out);
 }
 
 bool Download::take_offer(Instant now, Outbox& out) {

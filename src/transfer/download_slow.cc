@@ -79,6 +79,47 @@ Instant Download::standstill_due(const Request& request, CopyFrom whom) const {
     return context_.standstill.due(request.sent, context_.silent_after(), context_.patience.usual_wait());
 }
 
+bool Download::is_fetcher_to_ask(const Neighbour& neighbour) const {
+    return neighbour.first_hand && neighbour.offering && !neighbour.far && !goes_by_old_chain(neighbour) &&
+           pacing_.measured();
+}
+
+std::optional<ChunkIndex> Download::chunk_for_fetcher(Instant now, const Neighbour& fetcher) const {
+    for (const ChunkIndex head : heads()) {
+        if (head < trust_.usable_end() && picker_.is_open(head) && fetcher.has.has(head)) return head;
+    }
+    if (const auto open = picker_.first(fetcher.has, {0, trust_.usable_end()})) return open;
+    for (const Request& request : requests_.all()) {
+        // Only behind a peer that does not offer: two that do could hand a chunk to each other for ever.
+        const auto first = swarm_.all().find(request.from);
+        if (first == swarm_.all().end() || first->second.offering) continue;
+        if (request.trial || !fetcher.has.has(request.chunk)) continue;
+        const Instant sent = requests_.last_sent(request.chunk);
+        if (now >= context_.standstill.due_at_fetcher(context_.silent_after(), sent)) return request.chunk;
+    }
+    return {};
+}
+
+bool Download::ask_fetcher(Instant now, Outbox& out) {
+    if (now < context_.standstill.due_at_fetcher(context_.silent_after())) return false;
+    const Peer* best = nullptr;  // of several, the one whose last refusal is oldest
+    ChunkIndex wanted = 0;
+    for (const auto& [node, neighbour] : swarm_.all()) {
+        if (!is_fetcher_to_ask(neighbour)) continue;
+        const Peer& peer = context_.peer(node);
+        if (!peer.usable(now) || peer.doubtful(now) || peer.outstanding() > 0) continue;
+        if (best != nullptr && best->refused_at() <= peer.refused_at()) continue;
+        if (const auto chunk = chunk_for_fetcher(now, neighbour)) {
+            best = &peer;
+            wanted = *chunk;
+        }
+    }
+    if (best == nullptr) return false;
+    ask(now, best->id(), wanted, false, !picker_.is_open(wanted), out);
+    context_.standstill.on_fetcher_asked(now);
+    return true;
+}
+
 void Download::end_standstill(Instant now, Outbox& out) {
     for (const Request& request : requests_.all()) {
         if (request.trial || now < standstill_due(request, CopyFrom::neighbour)) continue;

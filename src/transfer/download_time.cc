@@ -78,7 +78,9 @@ void Download::plan_wake(Instant now) {
     if (trust_.whole() && !trust_.givers().empty()) at(stored_at_ + kChainPause);
     if (!trust_.whole()) at(links_due_);
     at(swarm_.next_dial(context_.options));
+    bool has_fetcher = false;
     for (const auto& [node, neighbour] : swarm_.all()) {
+        has_fetcher = has_fetcher || is_fetcher_to_ask(neighbour);
         if (!neighbour.answered) at(neighbour.since + kAnswerWithin);
         if (!trust_.whole()) {
             if (neighbour.chain_asked != Instant::never()) at(neighbour.chain_asked + kChainWithin);
@@ -86,8 +88,10 @@ void Download::plan_wake(Instant now) {
         }
         if (const Peer* peer = context_.find_peer(node)) at(peer->usable_from());
     }
+    if (has_fetcher) at(context_.standstill.due_at_fetcher(context_.silent_after()));
     for (const Request& request : requests_.all()) {
         if (!pacing_.measured() || !request.at_peer) continue;
+        if (has_fetcher) at(context_.standstill.due_at_fetcher(context_.silent_after(), request.sent));
         at(standstill_due(request, CopyFrom::offering_source));
         if (request.doubtful) at(standstill_due(request, CopyFrom::neighbour));
         if (!request.stale) at(request.sent + pacing_.tau() * 4);

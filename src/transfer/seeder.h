@@ -81,7 +81,7 @@ class Seeder {
         bool asked = false;
         bool served = false;
         bool ignored = false;  // for longer than a node takes to ask: it fills no place until that one does
-        bool in_a_pause = false;  // taken unoffered while none was open; a liar could repeat it: no sample
+        bool spare = false;    // taken unoffered while there was nothing to offer; a liar could repeat it: no sample
     };
     struct Seed {
         ChunkGrid grid;
@@ -123,10 +123,13 @@ class Seeder {
     /// Never, for one that was asked for or is ignored already.
     [[nodiscard]] Instant counts_as_ignored(const OpenOffer& offer) const;
     [[nodiscard]] std::size_t offers_that_wait(const Seed& seed) const;
+    /// Of all blobs.
+    [[nodiscard]] std::size_t open_offers() const;
     [[nodiscard]] bool may_offer(Instant now, const Seed& seed) const;
     [[nodiscard]] bool passes_on(Instant now, const NodeId& node) const;
     [[nodiscard]] std::map<NodeId, Leech>::iterator next_leech(Instant now, Seed& seed) const;
     static void open_offer(Instant now, Seed& seed, const NodeId& to, Leech& leech, ChunkIndex chunk, bool asked);
+    static Asked give_spare_copy(Instant now, Seed& seed, const NodeId& to, Leech& leech, ChunkIndex chunk);
     /// False when no neighbour can be offered anything now.
     bool offer_one(Instant now, const Digest& digest, Seed& seed, Outbox& out);
     /// While other blobs wait for the uplink, the pass lasts until its last chunk had time to be passed on. Else all

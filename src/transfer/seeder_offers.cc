@@ -80,19 +80,23 @@ std::size_t Seeder::offers_that_wait(const Seed& seed) const {
     return pace_.places(least);
 }
 
+std::size_t Seeder::open_offers() const {
+    std::size_t open = 0;
+    for (const Digest& digest : context_.offering) open += seeds_.at(digest).open.size();
+    return open;
+}
+
 bool Seeder::may_offer(Instant now, const Seed& seed) const {
     const std::size_t most = offers_that_wait(seed);
     const Duration slow = pace_.slow_after();
     // Of all blobs. With so many for each, requests would queue here until their nodes took this one for dead.
-    std::size_t open = 0;
     std::size_t waiting = 0;
     for (const Digest& digest : context_.offering) {
         for (const OpenOffer& offer : seeds_.at(digest).open) {
-            ++open;
             if (!offer.served && !offer.ignored && now < offer.since + slow) ++waiting;
         }
     }
-    return waiting < most && open < most * (1 + kOnTheWay);
+    return waiting < most && open_offers() < most * (1 + kOnTheWay);
 }
 
 /// As far as is known here: from earlier offers, or from this node's own requests to it in the last minute.
@@ -124,6 +128,12 @@ void Seeder::open_offer(Instant now, Seed& seed, const NodeId& to, Leech& leech,
     seed.first_copies.on_given(chunk);
     seed.open.push_back({.to = to, .chunk = chunk, .opened = now, .since = now, .asked = asked});
     ++leech.open;
+}
+
+Seeder::Asked Seeder::give_spare_copy(Instant now, Seed& seed, const NodeId& to, Leech& leech, ChunkIndex chunk) {
+    open_offer(now, seed, to, leech, chunk, true);
+    seed.open.back().spare = true;
+    return Asked::offered;
 }
 
 bool Seeder::offer_one(Instant now, const Digest& digest, Seed& seed, Outbox& out) {
@@ -196,14 +206,15 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const Digest& di
         if (seed.in_line || now < spreads_until(seed)) return Asked::elsewhere;  // it waits for its turn
         // It waits for the registry, and what it was told of copies may be a lie. But if all were served who ask now,
         // the registry's next chunks would queue behind them (docs/decisions/0039).
-        open_offer(now, seed, from, leech->second, chunk, true);
-        seed.open.back().in_a_pause = true;
-        return Asked::offered;
+        return give_spare_copy(now, seed, from, leech->second, chunk);
     }
     UnofferedRequest request{.urgent = urgent,
                              .open_to_asker = leech->second.open,
                              .room = may_offer(now, seed),
                              .all_offered = all_offered(seed),
+                             .waits_for_registry = !seed.here.full() && line_.empty() && now < seed.came + kNothingNew,
+                             .open = open_offers(),
+                             .asker_has_open = std::ranges::count(seed.open, from, &OpenOffer::to) > 0,
                              .has_copy = seed.first_copies.copies(chunk) > 0};
     const Instant fresh = now - request.time_to_pass_on(pace_, !line_.empty());
     request.just_taken = seed.first_copies.taken_after(chunk, fresh);
@@ -218,7 +229,9 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const Digest& di
         }
         (offer.since > fresh ? request.under_way : request.stuck) = true;
     }
-    if (!request.is_served()) return Asked::elsewhere;
+    if (!request.is_served()) {
+        return request.gets_spare_copy() ? give_spare_copy(now, seed, from, leech->second, chunk) : Asked::elsewhere;
+    }
     seed.first_copies.on_given_again(chunk, keepers_);
     open_offer(now, seed, from, leech->second, chunk, true);
     return Asked::offered;
@@ -250,7 +263,7 @@ void Seeder::on_arrived(Instant now, Seed& seed, const NodeId& at, ChunkIndex ch
     const auto offer = std::ranges::find_if(
         seed.open, [&](const OpenOffer& o) { return o.to == at && o.chunk == chunk; });
     if (offer == seed.open.end()) return;
-    if (offer->asked && !offer->in_a_pause) {  // one that did not ask had the chunk already
+    if (offer->asked && !offer->spare) {  // one that did not ask had the chunk already
         seed.first_copies.watch(now, chunk, at);
         pace_.on_arrived(now, offer->opened);
     }
@@ -271,7 +284,7 @@ void Seeder::on_lapsed(Instant now, Seed& seed, const OpenOffer& offer) {
     const bool lost = now >= counts_as_lost(seed, offer);
     const bool under_way = offer.asked && !lost;
     close_offers(seed, offer.to, offer.chunk, under_way);
-    if (under_way) seed.first_copies.watch(now, offer.chunk, offer.to);
+    if (under_way && !offer.spare) seed.first_copies.watch(now, offer.chunk, offer.to);
     const auto lapsed = seed.leeches.find(offer.to);
     if (lapsed != seed.leeches.end()) lapsed->second.offer_from = now + 1s;
     for (const Digest& digest : context_.offering) {  // or each blob would lose a place to it in turn

@@ -1,6 +1,7 @@
 // When no byte of any chunk comes to a node, a second copy costs its link nothing. It then asks another peer, beyond
 // every share, long before the first one counts as silent: two that do not answer, one after the other, would else
-// keep it waiting for 800 ms (docs/decisions/0031). One at a time, of all downloads: the fault may be its own. A value.
+// keep it waiting for 800 ms (docs/decisions/0031). One at a time, of all downloads: the fault may be its own.
+// Behind a slow registry it asks the fetcher first, whose uplink has time to spare (docs/decisions/0040). A value.
 #pragma once
 
 #include <algorithm>
@@ -14,6 +15,7 @@ class Standstill {
     /// Bytes came, or this node is the reason that none can.
     void on_bytes(Instant now) { moved_ = now; }
     void on_second_copy(Instant now) { asked_ = now; }
+    void on_fetcher_asked(Instant now) { fetcher_asked_ = now; }
     /// It was turned away: the next peer may be asked at once.
     void on_refused() { asked_ = {}; }
 
@@ -26,10 +28,16 @@ class Standstill {
     [[nodiscard]] Instant due_if_doubtful(Instant sent, Duration silent_after) const {
         return std::max({moved_, sent, asked_}) + silent_after / 8;
     }
+    /// When the node that gets a blob from its registry may be asked for a chunk that it has not offered. `sent`: when
+    /// another one was last asked for that chunk, if any was.
+    [[nodiscard]] Instant due_at_fetcher(Duration silent_after, Instant sent = {}) const {
+        return std::max(moved_ + silent_after / 2, std::max(sent, fetcher_asked_) + silent_after / 8);
+    }
 
   private:
     Instant moved_{};
     Instant asked_{};
+    Instant fetcher_asked_{};
 };
 
 }  // namespace fastreg::transfer

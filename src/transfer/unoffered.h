@@ -17,6 +17,10 @@ struct UnofferedRequest {
     bool room = false;         // the source may open another offer
     bool all_offered = false;  // and has no chunk, of any blob, to make one of
 
+    bool waits_for_registry = false;  // which has given some of this blob lately; and no blob waits for room to offer
+    std::size_t open = 0;             // offers of all blobs whose nodes have not yet said that they have the chunk
+    bool asker_has_open = false;      // one of them, of this blob, is to the node that asks
+
     bool under_way = false;  // the chunk is offered to another node, which has time left to pass it on
     bool stuck = false;      // or to one whose time is over
     bool has_copy = false;   // a neighbour says that it has the chunk
@@ -38,7 +42,12 @@ struct UnofferedRequest {
         return urgent || stuck || room;
     }
 
+    /// Not served by that rule, it may get a spare copy: the registry is slower than the uplink, and all wait for the
+    /// same few chunks. The registry's next one waits behind three such at most (docs/decisions/0040).
+    [[nodiscard]] bool gets_spare_copy() const { return waits_for_registry && open < kOpenSpare && !asker_has_open; }
+
     static constexpr std::size_t kOpenEach = 4;
+    static constexpr std::size_t kOpenSpare = 4;
 };
 
 }  // namespace fastreg::transfer

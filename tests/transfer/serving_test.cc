@@ -172,32 +172,46 @@ TEST_CASE("a fetcher with nothing else to send gives a reader the chunk that a s
     };
     REQUIRE(asks(slow, 10));
     const NodeId other = slow == node(1) ? node(2) : node(1);
-    rig.wait(300ms);
-    CHECK_FALSE(asks(other, 11));
-    rig.wait(300ms);
-    CHECK(asks(other, 12));
+    SUBCASE("as a spare copy") { rig.wait(300ms); }
+    SUBCASE("also when the registry has stopped, and there are none") { rig.wait(600ms); }
+    CHECK(asks(other, 11));
 }
 
-TEST_CASE("a fetcher that waits for its registry sends one second copy of a chunk at a time") {
-    // It took on all who asked, and the first copy of the next chunk left 270 ms late.
+TEST_CASE("a fetcher that waits for its registry has four copies under way at most, to different nodes") {
+    // When it took on all who asked, the first copy of the next chunk left 270 ms late. When it took on one, its uplink
+    // was idle while nodes stood for 500 ms.
     Fetcher rig;
-    rig.interest(4);
+    for (unsigned n = 4; n <= 6; ++n) rig.interest(n);
     rig.comes(0);
     const NodeId first = rig.sent<wire::Offer>().at(0).first;
-    rig.take(first, 0);
-    std::vector<NodeId> others{node(1), node(2), node(3), node(4)};
+    std::vector<NodeId> others{node(1), node(2), node(3), node(4), node(5), node(6)};
     std::erase(others, first);
-    const auto served = [&](const NodeId& asker) {
+    const auto served = [&](const NodeId& asker, ChunkIndex chunk = 0) {
         rig.out.clear();
-        rig.core.on_message(rig.now, asker, wire::GetChunk{7, rig.digest, rig.grid.blob_size(), 0, true}, rig.out);
+        const wire::GetChunk get{7 + chunk, rig.digest, rig.grid.blob_size(), chunk, true};
+        rig.core.on_message(rig.now, asker, get, rig.out);
         return rig.all<ServeChunk>().size() == 1;
     };
-    CHECK(served(others[0]));  // who has it first may give it to nobody
-    CHECK_FALSE(served(others[1]));
-    CHECK_FALSE(served(others[2]));
-    rig.core.on_served(rig.now, others[0], 7, true, rig.out);
-    rig.core.on_message(rig.now, others[0], wire::Have{rig.digest, {0}}, rig.out);
-    CHECK(served(others[1]));  // nor may that one
+    SUBCASE("the first one among them") {
+        for (std::size_t i = 0; i < 3; ++i) CHECK(served(others[i]));
+        CHECK_FALSE(served(others[3]));
+        rig.take(first, 0);
+        CHECK(served(others[3]));
+        CHECK_FALSE(served(others[4]));
+    }
+    SUBCASE("one for each") {
+        rig.comes(1);
+        const NodeId second = rig.sent<wire::Offer>().at(0).first;
+        CHECK_FALSE(served(first, 1));
+        std::erase(others, second);
+        CHECK(served(others[0], 0));
+        CHECK_FALSE(served(others[0], 1));
+        CHECK(served(others[1], 1));
+    }
+    SUBCASE("none while the registry keeps its uplink busy") {
+        for (ChunkIndex chunk = 1; chunk < 4; ++chunk) rig.comes(chunk);
+        for (const NodeId& other : others) CHECK_FALSE(served(other));
+    }
 }
 
 TEST_CASE("second copies in a pause of the registry do not shorten the time that a fetcher gives its offers") {

@@ -1,4 +1,6 @@
 // Nothing comes to a node: whom it asks next, and when.
+#include <set>
+
 #include "core_rig.h"
 #include "transfer/peer.h"
 
@@ -34,6 +36,39 @@ struct FewChunks : CoreRig {
         wait(100ms);
         REQUIRE(all<FetchChunk>().back().from == node(n));
         arrive(all<FetchChunk>().back());
+    }
+};
+
+/// Node 1 gets the blob from a registry, and offers it. Chunk 0 has just come, from node 2.
+struct BehindFetcher : FewChunks {
+    BehindFetcher() {
+        for (const unsigned n : {1U, 2U, 3U}) source(n, ChunkMap(64));
+        says_it_fetches(1);
+        wait(1s);
+        comes_from(2, 0);
+        out.clear();
+    }
+    void says_it_fetches(unsigned n) {
+        wire::Map map;
+        map.digest = digest;
+        map.size = grid.blob_size();
+        map.offering = map.first_hand = true;
+        map.chunks = ChunkMap(64);
+        core.on_message(now, node(n), map, out);
+    }
+    /// The last request is told Busy after so long. Whom it went to.
+    NodeId refused_after(Duration span) {
+        const FetchChunk fetch = all<FetchChunk>().back();
+        wait(span);
+        core.on_message(now, fetch.from, wire::Busy{fetch.request, digest}, out);
+        return fetch.from;
+    }
+    std::vector<FetchChunk> of_fetcher_within(Duration span) {
+        wait(span);
+        auto asked = all<FetchChunk>();
+        std::erase_if(asked, [](const FetchChunk& fetch) { return fetch.from != node(1); });
+        out.clear();
+        return asked;
     }
 };
 
@@ -154,6 +189,65 @@ TEST_CASE("while nothing comes, a source that offers each chunk once is asked, t
     rig.core.on_message(rig.now, node(2), wire::Busy{asked[0].request, rig.digest}, rig.out);
     CHECK(rig.asked_within(98ms).empty());
     CHECK(rig.asked_within(2ms).size() == 1);
+}
+
+TEST_CASE("a node that has stood for 200 ms asks the fetcher for a chunk that it was not offered; no sooner") {
+    // Each asked twice a second, whether it stood or not. Those that stood were then refused, or did not ask.
+    BehindFetcher rig;
+    rig.gets(1, 1);
+    CHECK(rig.of_fetcher_within(199ms).empty());
+    const auto asked = rig.of_fetcher_within(2ms);
+    REQUIRE(asked.size() == 1);
+    CHECK(asked[0].chunk == 1);
+    CHECK_FALSE(asked[0].second_copy);
+    rig.core.on_message(rig.now, node(1), wire::Busy{asked[0].request, rig.digest}, rig.out);
+    CHECK(rig.of_fetcher_within(48ms).empty());
+    CHECK(rig.of_fetcher_within(4ms).size() == 1);
+}
+
+TEST_CASE("the fetcher is asked for a second copy when the first was asked for 50 ms ago, and nothing is open") {
+    BehindFetcher rig;
+    rig.wait(300ms);
+    rig.gets(2, 1);
+    rig.gets(1, 1);
+    CHECK(rig.of_fetcher_within(49ms).empty());  // on a fast link the chunk is here by then
+    SUBCASE("nothing is") {
+        const auto asked = rig.of_fetcher_within(2ms);
+        REQUIRE(asked.size() == 1);
+        CHECK(asked[0].chunk == 1);
+        CHECK(asked[0].second_copy);
+    }
+    SUBCASE("another chunk is") {
+        rig.gets(1, 2);
+        const auto asked = rig.of_fetcher_within(2ms);
+        REQUIRE(asked.size() == 1);
+        CHECK(asked[0].chunk == 2);
+    }
+}
+
+TEST_CASE("two that say they fetch cannot keep a chunk from a neighbour that has it, by turning it away in turn") {
+    BehindFetcher rig;
+    rig.says_it_fetches(3);
+    for (const unsigned n : {1U, 3U}) rig.gets(n, 1);
+    rig.wait(200ms);
+    REQUIRE(rig.all<FetchChunk>().size() == 1);
+    rig.gets(2, 1);
+    for (int i = 0; i < 2 && rig.all<FetchChunk>().back().from != node(2); ++i) rig.refused_after(51ms);
+    CHECK(std::ranges::count(rig.all<FetchChunk>(), node(2), &FetchChunk::from) == 1);
+}
+
+TEST_CASE("of two that say they fetch, one that is always busy does not take all turns") {
+    BehindFetcher rig;
+    rig.says_it_fetches(3);
+    for (const unsigned n : {1U, 3U}) rig.gets(n, 1);
+    rig.wait(200ms);
+    for (int i = 0; i < 2; ++i) rig.refused_after(1ms);
+    std::set<NodeId> asked;
+    for (int i = 0; i < 2; ++i) {
+        rig.wait(55ms);
+        asked.insert(rig.refused_after(0ms));
+    }
+    CHECK(asked == std::set{node(1), node(3)});
 }
 
 }  // namespace fastreg::transfer

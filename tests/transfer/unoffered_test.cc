@@ -31,6 +31,15 @@ TEST_CASE("one node cannot take all of a source by calling its requests urgent")
     CHECK_FALSE(UnofferedRequest{.urgent = true, .open_to_asker = 4}.is_served());
 }
 
+TEST_CASE("spare copies are given behind a registry alone, while few offers are open, one to a node") {
+    UnofferedRequest request{.waits_for_registry = true, .open = 3, .under_way = true};
+    CHECK(request.gets_spare_copy());
+    SUBCASE("a whole copy is what all wait for") { request.waits_for_registry = false; }
+    SUBCASE("the uplink is busy") { request.open = 4; }
+    SUBCASE("it has one") { request.asker_has_open = true; }
+    CHECK_FALSE(request.gets_spare_copy());
+}
+
 TEST_CASE("a taker has less time to pass a chunk on when the source is idle, and more when other blobs wait") {
     const OfferPace pace;
     const Duration usual = UnofferedRequest{}.time_to_pass_on(pace, false);
