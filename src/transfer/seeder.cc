@@ -50,7 +50,7 @@ void Seeder::on_first_hand(Instant now, const Digest& digest, const ChunkMap& ha
     seed.came = now;
     if (lost_some) on_refuted(seed);
     if (first) {
-        for (const auto& [node, neighbour] : swarm.all()) on_neighbour(digest, node, neighbour, true, out);
+        for (const auto& [node, neighbour] : swarm.all()) add_leech(digest, seed, node, neighbour, out);
     }
     consider_offering(digest, seed, out);
     pump(now, digest, seed, out);
@@ -73,13 +73,25 @@ void Seeder::on_second_hand(const Digest& digest, ChunkIndex chunk) {
     it->second.first_copies.on_given(chunk);
 }
 
-void Seeder::on_neighbour(const Digest& digest, const NodeId& node, const Neighbour& neighbour, bool anew,
+void Seeder::on_neighbour(Instant now, const Digest& digest, const NodeId& node, const Neighbour& neighbour, bool anew,
                           Outbox& out) {
     const auto it = seeds_.find(digest);
     if (it == seeds_.end() || !neighbour.answered || neighbour.complete) return;
     Seed& seed = it->second;
-    if (const auto known = seed.leeches.find(node); known != seed.leeches.end() && anew) known->second.declined = false;
-    if (seed.leeches.contains(node) || seed.leeches.size() >= context_.options.seed_neighbours_max) return;
+    if (const auto known = seed.leeches.find(node); known != seed.leeches.end()) {
+        if (anew) known->second.declined = false;
+        return;
+    }
+    add_leech(digest, seed, node, neighbour, out);
+    if (!seed.still_comes(now)) return;
+    // Not only with the registry's next chunk: by then a crowd has asked for all that is here (docs/decisions/0040).
+    consider_offering(digest, seed, out);
+    pump(now, digest, seed, out);
+}
+
+void Seeder::add_leech(const Digest& digest, Seed& seed, const NodeId& node, const Neighbour& neighbour, Outbox& out) {
+    if (!neighbour.answered || neighbour.complete) return;
+    if (seed.leeches.size() >= context_.options.seed_neighbours_max) return;
     Leech& leech = seed.leeches[node];
     leech.has = ChunkMap(seed.grid.count());
     note_map(seed, node, leech, neighbour.has);

@@ -31,7 +31,8 @@ class Seeder {
     /// It got a chunk from another member, which can give it to others, too.
     void on_second_hand(const Digest& digest, ChunkIndex chunk);
     /// Such a download has another neighbour, or knows more of one. `anew`: it begins, whatever it declined before.
-    void on_neighbour(const Digest& digest, const NodeId& node, const Neighbour& neighbour, bool anew, Outbox& out);
+    void on_neighbour(Instant now, const Digest& digest, const NodeId& node, const Neighbour& neighbour, bool anew,
+                      Outbox& out);
     /// It ended without the whole blob; its neighbours were told.
     void forget(const Digest& digest);
     /// A node wants to be told; `size` is that of the blob here.
@@ -59,6 +60,9 @@ class Seeder {
     [[nodiscard]] bool leads(const Digest& digest) const;
 
   private:
+    /// From the registry: until more comes this node is a source like any other.
+    static constexpr Duration kNothingNew = 500ms;
+
     struct Leech {
         ChunkMap has;
         std::size_t open = 0;      // offers to it that it was not sent yet
@@ -98,10 +102,13 @@ class Seeder {
         Instant came{};        // a chunk from the registry, the last time
         Instant look_again = Instant::never();  // when nobody can be offered anything now
         Instant used;
+
+        [[nodiscard]] bool still_comes(Instant now) const { return !here.full() && now < came + kNothingNew; }
     };
 
     Seed& seed_for(Instant now, const Digest& digest, std::uint64_t size);
     void erase(std::map<Digest, Seed>::iterator it);
+    void add_leech(const Digest& digest, Seed& seed, const NodeId& node, const Neighbour& neighbour, Outbox& out);
     static void begin_anew(Seed& seed);
     void send_map(const NodeId& to, const Digest& digest, const Seed& seed, Outbox& out);
     static void note_copy(Seed& seed, Leech& leech, ChunkIndex chunk);

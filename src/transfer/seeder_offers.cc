@@ -13,7 +13,6 @@ constexpr ChunkIndex kWorthOffering = 8;  // chunks
 constexpr std::size_t kOnTheWay = 2;
 /// More offers that wait. With the usual 4 they leave 2 of the 8 upload slots to readers of other, small blobs.
 constexpr std::size_t kForSeveralBlobs = 2;
-constexpr Duration kNothingNew = 500ms;  // from the registry: until more comes this node is a source like any other
 
 }  // namespace
 
@@ -212,7 +211,7 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const Digest& di
                              .open_to_asker = leech->second.open,
                              .room = may_offer(now, seed),
                              .all_offered = all_offered(seed),
-                             .waits_for_registry = !seed.here.full() && line_.empty() && now < seed.came + kNothingNew,
+                             .waits_for_registry = seed.still_comes(now) && line_.empty(),
                              .open = open_offers(),
                              .asker_has_open = std::ranges::count(seed.open, from, &OpenOffer::to) > 0,
                              .has_copy = seed.first_copies.copies(chunk) > 0};

@@ -55,7 +55,7 @@ struct Transfer::Impl {
     void on_get_chunk(Instant now, const NodeId& from, const wire::GetChunk& m, Outbox& out);
     void on_interest(Instant now, const NodeId& from, const wire::Interest& m, Outbox& out);
     /// Of a blob that comes from a registry, the neighbours of its download are offered chunks.
-    void tell_seeder(const NodeId& from, const Download& download, bool anew, Outbox& out);
+    void tell_seeder(Instant now, const NodeId& from, const Download& download, bool anew, Outbox& out);
     void on_chain_request(const NodeId& from, const wire::ChainRequest& m, Outbox& out);
     /// The digest whose download was touched, if any.
     const Digest* dispatch(Instant now, const NodeId& from, const wire::TransferMessage& message, Outbox& out);

@@ -25,7 +25,7 @@ void Transfer::Impl::on_get_chunk(Instant now, const NodeId& from, const wire::G
 void Transfer::Impl::on_interest(Instant now, const NodeId& from, const wire::Interest& m, Outbox& out) {
     if (Download* download = find(m.digest)) {
         download->on_interest(now, from, m, out);
-        tell_seeder(from, *download, true, out);
+        tell_seeder(now, from, *download, true, out);
     } else if (const auto size = whole_size(m.digest)) {
         seeder.on_interest(now, from, m, *size, out);
     } else {
@@ -33,10 +33,10 @@ void Transfer::Impl::on_interest(Instant now, const NodeId& from, const wire::In
     }
 }
 
-void Transfer::Impl::tell_seeder(const NodeId& from, const Download& download, bool anew, Outbox& out) {
+void Transfer::Impl::tell_seeder(Instant now, const NodeId& from, const Download& download, bool anew, Outbox& out) {
     const auto& all = download.swarm().all();
     if (const auto it = all.find(from); it != all.end()) {
-        seeder.on_neighbour(download.digest(), from, it->second, anew, out);
+        seeder.on_neighbour(now, download.digest(), from, it->second, anew, out);
     }
 }
 
@@ -78,7 +78,7 @@ const Digest* Transfer::Impl::dispatch(Instant now, const NodeId& from, const wi
     if (const auto* m = std::get_if<wire::Map>(&message)) {
         if (Download* d = find(m->digest)) {
             d->on_map(now, from, *m, out);
-            tell_seeder(from, *d, false, out);
+            tell_seeder(now, from, *d, false, out);
         }
         seeder.on_map(now, from, *m, out);
         return &m->digest;

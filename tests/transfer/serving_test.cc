@@ -94,9 +94,9 @@ namespace {
 
 /// Gets a blob from a registry, which the nodes 1 to 3 want.
 struct Fetcher : CoreRig {
-    explicit Fetcher(bool with_chain = false) : CoreRig(64) {
+    explicit Fetcher(bool with_chain = false, unsigned nodes = 3) : CoreRig(64) {
         start(with_chain);
-        for (unsigned n = 1; n <= 3; ++n) interest(n);
+        for (unsigned n = 1; n <= nodes; ++n) interest(n);
     }
     void interest(unsigned n) { core.on_message(now, node(n), wire::Interest{digest, grid.blob_size(), 0}, out); }
     void comes(ChunkIndex chunk) {
@@ -135,6 +135,28 @@ TEST_CASE("who gets a blob from a registry offers it while more comes, and is a 
     CHECK(rig.said().chunks.set_count() == 2);
     rig.comes(2);
     CHECK(rig.said().offering);
+}
+
+TEST_CASE("a fetcher offers as soon as a crowd has come, not only with the registry's next chunk") {
+    // Those that came between two chunks all asked for what was there: 13 copies of two chunks left before the third.
+    Fetcher rig(false, 0);
+    rig.comes(0);
+    rig.comes(1);
+    rig.wait(20ms);
+    rig.interest(1);
+    CHECK_FALSE(rig.said().offering);
+    SUBCASE("while the registry gives") {
+        rig.interest(2);
+        CHECK(rig.said().offering);
+        const auto offers = rig.sent<wire::Offer>();
+        REQUIRE(offers.size() == 2);
+        CHECK(offers[0].first != offers[1].first);
+    }
+    SUBCASE("not when it has stopped") {
+        rig.wait(500ms);
+        rig.interest(2);
+        CHECK_FALSE(rig.said().offering);
+    }
 }
 
 TEST_CASE("a slow registry does not make its fetcher wait longer for a node that ignores an offer") {
