@@ -159,6 +159,20 @@ TEST_CASE("a fetcher offers as soon as a crowd has come, not only with the regis
     }
 }
 
+TEST_CASE("a node that comes and goes begins a fetcher's offers once for each chunk of the registry") {
+    Fetcher rig(false, 1);
+    rig.comes(0);
+    rig.interest(2);
+    REQUIRE(rig.said().offering);
+    rig.map(2, rig.grid.blob_size());
+    REQUIRE_FALSE(rig.said().offering);
+    rig.out.clear();
+    rig.map(2, rig.grid.blob_size(), ChunkMap(64));
+    CHECK(rig.sent<wire::Offer>().empty());
+    rig.comes(1);
+    CHECK(rig.said().offering);
+}
+
 TEST_CASE("a slow registry does not make its fetcher wait longer for a node that ignores an offer") {
     // The pauses of the registry counted as the time of a chunk, and all waits are multiples of that.
     Fetcher rig;
