@@ -41,10 +41,10 @@ std::vector<Download::Choice> Download::choices(Instant now, std::size_t source_
         return request.counted && source != nullptr && !source->offering;
     });
     // What a fetcher has to spare is for those that stand still.
-    const bool lately = now < stored_at_ + context_.silent_after() / 2;
+    const bool got_chunk_lately = now < stored_at_ + context_.silent_after() / 2;
     std::vector<Choice> peers;
     for (auto& [node, neighbour] : swarm_.all()) {
-        if (lately && is_fetcher_to_ask(neighbour)) continue;
+        if (got_chunk_lately && is_fetcher_to_ask(neighbour)) continue;
         if (!neighbour.answered || neighbour.has.set_count() == 0 || goes_by_old_chain(neighbour)) continue;
         if (window_ == 0 && neighbour.offering && !(starving && quiet(now, node, neighbour))) continue;
         if (window_ == 0 && neighbour.far && !room_abroad()) continue;

@@ -91,8 +91,8 @@ std::optional<ChunkIndex> Download::chunk_for_fetcher(Instant now, const Neighbo
     if (const auto open = picker_.first(fetcher.has, {0, trust_.usable_end()})) return open;
     for (const Request& request : requests_.all()) {
         // Only behind a peer that does not offer: two that do could hand a chunk to each other for ever.
-        const auto first = swarm_.all().find(request.from);
-        if (first == swarm_.all().end() || first->second.offering) continue;
+        const auto asked = swarm_.all().find(request.from);
+        if (asked == swarm_.all().end() || asked->second.offering) continue;
         if (request.trial || !fetcher.has.has(request.chunk)) continue;
         const Instant sent = requests_.last_sent(request.chunk);
         if (now >= context_.standstill.due_at_fetcher(context_.silent_after(), sent)) return request.chunk;

@@ -48,7 +48,7 @@ void Seeder::on_first_hand(Instant now, const Digest& digest, const ChunkMap& ha
     const bool lost_some = !first && seed.here.has_beyond(have);
     seed.here = have;
     seed.came = now;
-    seed.ended_since = false;
+    seed.pass_ended_since = false;
     if (lost_some) on_refuted(seed);
     if (first) {
         for (const auto& [node, neighbour] : swarm.all()) add_leech(digest, seed, node, neighbour, out);
@@ -84,7 +84,7 @@ void Seeder::on_neighbour(Instant now, const Digest& digest, const NodeId& node,
         return;
     }
     add_leech(digest, seed, node, neighbour, out);
-    if (!seed.still_comes(now) || seed.ended_since) return;
+    if (!seed.still_comes(now) || seed.pass_ended_since) return;
     // Not only with the registry's next chunk: by then a crowd has asked for all that is here (docs/decisions/0040).
     consider_offering(digest, seed, out);
     pump(now, digest, seed, out);

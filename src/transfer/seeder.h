@@ -100,7 +100,7 @@ class Seeder {
         std::vector<OpenOffer> open;
         bool in_line = false;  // it may have something to offer, and there is no room
         Instant came{};        // a chunk from the registry, the last time
-        bool ended_since = false;  // a pass: no neighbour begins the next, or a liar could with each message
+        bool pass_ended_since = false;  // then no neighbour begins the next, or a liar could with each message
         Instant look_again = Instant::never();  // when nobody can be offered anything now
         Instant used;
 

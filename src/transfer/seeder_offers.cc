@@ -43,7 +43,7 @@ void Seeder::consider_offering(const Digest& digest, Seed& seed, Outbox& out) {
 
 void Seeder::end_pass(const Digest& digest, Seed& seed, bool for_good, Outbox& out) {
     seed.offering = false;
-    seed.ended_since = true;
+    seed.pass_ended_since = true;
     context_.offering.erase(digest);
     if (std::exchange(seed.in_line, false)) std::erase(line_, digest);
     seed.pass_over = for_good;

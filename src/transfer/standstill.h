@@ -1,7 +1,7 @@
 // When no byte of any chunk comes to a node, a second copy costs its link nothing. It then asks another peer, beyond
 // every share, long before the first one counts as silent: two that do not answer, one after the other, would else
 // keep it waiting for 800 ms (docs/decisions/0031). One at a time, of all downloads: the fault may be its own.
-// Behind a slow registry it asks the fetcher first, whose uplink has time to spare (docs/decisions/0040). A value.
+// Behind a slow registry it also asks the fetcher, whose uplink has time to spare (docs/decisions/0040). A value.
 #pragma once
 
 #include <algorithm>
