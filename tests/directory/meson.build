@@ -4,6 +4,6 @@ test('directory', executable(
   'lease_book_test.cc', 'leases_test.cc',
   'lookup_test.cc',
   'shares_test.cc',
-  dependencies: [directory_dep, doctest_dep],
+  dependencies: [directory_dep, simulation_dep],
   include_directories: tests_inc,
 ), suite: 'unit')

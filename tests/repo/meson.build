@@ -3,6 +3,6 @@ test('repo', executable(
   'absence_test.cc', 'apart_test.cc', 'clocks_test.cc', 'days_test.cc', 'doubt_test.cc', 'owners_test.cc',
   'quorum_test.cc', 'replaced_test.cc', 'returning_test.cc',
   'range_test.cc', 'replaces_test.cc', 'shared_reads_test.cc', 'tag_test.cc',
-  dependencies: [repo_dep, doctest_dep],
+  dependencies: [repo_dep, simulation_dep],
   include_directories: tests_inc,
 ), suite: 'unit')

@@ -13,6 +13,6 @@ sim_test = executable(
   cpp_args: sim_plants ? ['-DFR_MUTANTS', '-g1'] : ['-g1'],
   link_args: sim_plants and get_option('unity') != 'off' ? ['-Wl,--allow-multiple-definition'] : [],
   include_directories: inc,
-  dependencies: [node_service_dep, memory_fs_dep, doctest_dep],
+  dependencies: [node_service_dep, memory_fs_dep, simulation_dep],
 )
 test('sim', sim_test, suite: 'sim', timeout: 240)

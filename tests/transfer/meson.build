@@ -27,5 +27,5 @@ test('transfer', executable(
   'uploader_test.cc',
   'urgent_window_test.cc',
   'zone_share_test.cc',
-  dependencies: [transfer_dep, doctest_dep],
+  dependencies: [transfer_dep, simulation_dep],
 ), suite: 'unit')
