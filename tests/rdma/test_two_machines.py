@@ -11,7 +11,7 @@ import tempfile
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from vm import ROOT, VM, Counts, bring  # noqa: E402
+from vm import BRIEF, ROOT, VM, Counts, bring  # noqa: E402
 
 MIB = 1 << 20
 # Until the first new byte once the cable is back: TCP sends again what was lost at the latest as long after that as the
@@ -231,8 +231,9 @@ def run(device, net, other):
 def main():
     """Names of devices on the command line choose some."""
     counts = Counts()
+    chosen = sys.argv[1:] or (["rxe0"] if BRIEF else ["rxe0", "siw0"])
     for device, net, other in (("rxe0", 77, "siw0"), ("siw0", 78, "rxe0")):
-        if sys.argv[1:] and device not in sys.argv[1:]:
+        if device not in chosen:
             continue
         try:
             run(device, net, other)

@@ -16,6 +16,7 @@ VM = os.path.join(ROOT, "tools", "rdma-vm")
 FASTREG = os.environ.get("FASTREG", f"{ROOT}/build/tests/fastreg")
 RDMA_TEST = os.environ.get("FR_RDMA_TEST", f"{ROOT}/build/tests/tests/rdma/rdma_test")
 OUT = "/run/out"
+BRIEF = bool(os.environ.get("FR_BRIEF"))  # tools/check --brief
 DEVICES = {"rxe0": ("10.77.0.1", "dummy0"), "siw0": ("10.78.0.1", "dummy1")}
 
 

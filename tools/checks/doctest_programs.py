@@ -23,10 +23,15 @@ def count_doctest(tally, name, code, output, filtered=False):
 
 def doctests(runner, tally, jobs, under=()):
     """Runs test programs, each (program, env, arguments), side by side; what they printed."""
-    answers = runner.run_all([([*under, program, *args], env) for program, env, args in jobs])
+    answers = runner.run_all([([*under, program, "--duration", *args], env) for program, env, args in jobs])
     for (program, _, args), (code, output) in zip(jobs, answers):
         count_doctest(tally, os.path.relpath(program, tree.ROOT), code, output, filtered=bool(args))
-    return "".join(output for _, output in answers)
+    printed = "".join(output for _, output in answers)
+    stories = sorted(((float(took), story) for took, story in re.findall(r"^(\d+\.\d+) s: (.*)", printed, re.M)))
+    for took, story in reversed(stories[-5:]):
+        if took >= 20:
+            print(f"      {took:3.0f} s: {story:.100}", flush=True)
+    return printed
 
 
 def programs(kind, suite):
@@ -49,11 +54,13 @@ def room_jobs(tally, kind, rooms, env=None):
     return jobs
 
 
-def sim_jobs(kind, seeds, shards, env=None):
-    """The simulator's seeds in shards, so that they use every core, and its other stories."""
+def sim_jobs(kind, seeds, shards, env=None, without=()):
+    """The simulator's stories but for those named in `without`; then its seeds in shards, so that they use every
+    core."""
     [program] = [p for p in programs(kind, "sim") if os.path.basename(p) == "sim_test"]
     campaign, share = "meshes keep their promises*", seeds // shards
     jobs = [(program, {**(env or {}), "FR_SEEDS": str(share), "FR_FIRST": str(1 + i * share)},
              [f"-tc={campaign}"]) for i in range(shards)]
     rare = {"FR_RARE": "1"} if FULL else {}
-    return [(program, {**(env or {}), **rare, "FR_SEEDS": str(seeds)}, [f"-tce={campaign}"]), *jobs]
+    return [(program, {**(env or {}), **rare, "FR_SEEDS": str(seeds)}, ["-tce=" + ",".join([campaign, *without])]),
+            *jobs]

@@ -10,10 +10,11 @@ from . import tree
 from .runner import OutOfTime
 
 
-def python_tests(runner, tally, folder, env=None, at_once=1):
+def python_tests(runner, tally, folder, env=None, at_once=1, without=()):
     """Every tests/<folder>/test_*.py, a program that ends with 'N passed, N failed'; `at_once` of them at a time. `env`
-    may be a function of the path."""
-    files = sorted(glob.glob(f"{tree.ROOT}/tests/{folder}/test_*.py"))
+    may be a function of the path; `without` names files."""
+    files = sorted(path for path in glob.glob(f"{tree.ROOT}/tests/{folder}/test_*.py")
+                   if os.path.basename(path) not in without)
     if not files:
         tally.bad(f"tests/{folder} holds no test")
 

@@ -10,6 +10,7 @@ import time
 from . import tree
 
 FULL = "--full" in sys.argv
+BRIEF = "--brief" in sys.argv
 
 
 class Tally:

@@ -9,7 +9,7 @@ from . import tree
 from .builds import BUILD_BUDGET, IDLE, ahead, build, make_base_image
 from .doctest_programs import doctests, programs, room_jobs, sim_jobs
 from .python_programs import python_tests
-from .runner import FULL, OutOfTime, Runner, Tally, tail
+from .runner import BRIEF, FULL, OutOfTime, Runner, Tally, tail
 
 FUZZ_INPUTS_MIN = 500  # of a parser, in its seconds
 # Those whose tests take longest come first.
@@ -61,9 +61,14 @@ def unit(runner, tally):
 
 def simulate(runner, tally, under=()):
     figures = [(p, {}, []) for p in programs("tests", "sim") if os.path.basename(p) != "sim_test"]
-    printed = doctests(runner, tally, sim_jobs("tests", 10000 if FULL else 1000, 4) + figures, under)
+    env = {"LD_PRELOAD": "libtcmalloc_minimal.so.4"}  # saves a seventh of the time
+    if BRIEF:
+        jobs = sim_jobs("tests", 250, 1, env, without=["each planted defect is caught by a seed"])
+    else:
+        jobs = sim_jobs("tests", 10000 if FULL else 1000, 4, env)
+    printed = doctests(runner, tally, jobs + figures, under)
     # A shard alone may lack one.
-    for what in ("nodes.3-18", "nodes.19-29", "nodes.30-40", "nodes.41-50", "lie.links_withheld"):
+    for what in ["nodes.3-18", "nodes.19-29", "nodes.30-40", "nodes.41-50"] + ([] if BRIEF else ["lie.links_withheld"]):
         times = sum(map(int, re.findall(r"^ *(\d+) %s$" % re.escape(what), printed, re.M)))
         tally.ok() if times > 0 else tally.bad(f"no run of the simulator had {what}")
 
@@ -97,13 +102,17 @@ def sim(runner, tally):
 
 def rdma(runner, tally):
     build(runner, "tests")
-    make_base_image(runner)
+    if not BRIEF:
+        make_base_image(runner)
     start = time.monotonic()
     code, output = Runner(BUILD_BUDGET).run(["./tools/rdma-vm", "--", "true"])  # makes the VM where there is none
     runner.end += time.monotonic() - start
     if code != 0:
         raise RuntimeError(f"tools/rdma-vm does not start: {tail(output)}")
-    python_tests(runner, tally, "rdma")
+    if BRIEF:
+        python_tests(runner, tally, "rdma", {"FR_BRIEF": "1"}, without=["test_image.py"])
+    else:
+        python_tests(runner, tally, "rdma")
 
 
 def fuzz(runner, tally):
@@ -188,7 +197,8 @@ def without_long_stories(jobs):
 def asan(runner, tally):
     build(runner, "asan")
     ahead.end()  # these programs fill the processors by themselves
-    jobs = sim_jobs("asan", 200 if FULL else 10, 2, ASAN) + room_jobs(tally, "asan", ROOMS, ASAN)
+    stories, *seeds = sim_jobs("asan", 200 if FULL else 10, 2, ASAN)
+    jobs = ([] if BRIEF else [stories]) + seeds + room_jobs(tally, "asan", ROOMS, ASAN)
     doctests(runner, tally, jobs if FULL else without_long_stories(jobs))
     python_tests(runner, tally, "sanitized", {**ASAN, "FASTREG": f"{tree.ROOT}/build/asan/fastreg"})
 
@@ -238,8 +248,16 @@ SUITES = [
     (containers, 300, "both images with a dockerd of its own: the run line, a volume, three nodes by Compose"),
 ]
 
+# What --brief does not run. It is said at the end of every such check.
+LEFT_OUT = {
+    sim: "seeds 251 to 1,000, and the search of seeds for the planted mutants",
+    asan: "the simulator's stories, which sim runs without a sanitizer",
+    rdma: "the image; two machines on Soft-iWARP; all but six cases of real nodes; 1,800 of 2,000 connections",
+}
+
 # The lists of tools/packages that a suite needs besides those of a build, and what is built for it while others run.
 PACKAGES = {"integration": ["demo", "mirror", "bench"], "rdma": ["containers"], "clients": ["clients", "mirror"],
-            "containers": ["containers"], "fuzz": ["sanitizers"], "asan": ["sanitizers"], "tsan": ["sanitizers"]}
+            "containers": ["containers"], "fuzz": ["sanitizers"], "asan": ["sanitizers"], "tsan": ["sanitizers"],
+            "sim": ["simulator"]}
 KINDS = {"integration": "release", "clients": "release", "containers": "release", "fuzz": "fuzz", "asan": "asan",
          "tsan": "tsan"}

@@ -17,12 +17,15 @@ def processor_time():
     return used.ru_utime + used.ru_stime
 
 
-def run_suites(suites):
-    """The exit code: 0 only when something ran and nothing went wrong."""
+def run_suites(suites, left_out=()):
+    """The exit code: 0 only when something ran and nothing went wrong. `left_out` has, by suite, the words for what
+    does not run of it."""
     total, rows = Tally(), []
     for suite, budget, words in suites:
         budget *= 10 if FULL else 1
         print(f"== {suite.__name__}: {words} (budget {budget} s)", flush=True)
+        if suite in left_out:
+            print(f"   but not {left_out[suite]}", flush=True)
         tally, start, runner = Tally(), time.monotonic(), Runner(budget)
         end, cpu = runner.end, processor_time()
         try:
@@ -48,6 +51,8 @@ def run_suites(suites):
         total.passed += tally.passed
         total.failed += tally.failed
         total.skipped += tally.skipped
+    for suite in (suite for suite, _, _ in suites if suite in left_out):
+        print(f"not run of {suite.__name__}: {left_out[suite]}")
     for name in total.failed:
         print(f"FAILED {name}")
     for row in [("suite", "passed", "failed", "skipped", "seconds", "budget", "building", "cpu"), *rows]:
