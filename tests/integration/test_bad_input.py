@@ -267,7 +267,13 @@ def test_few_descriptors():
         equal(node.status()["state"], "alive", "the operator is answered")
         for connection in idle:
             connection.close()
-        until(lambda: node.get("/v2/").status == 200, "clients are served again")
+
+        def served():
+            try:
+                return node.get("/v2/").status == 200
+            except ConnectionError:  # before the node has seen them go: of so many refused, most are just closed
+                return False
+        until(served, "clients are served again")
         node.stop()
         check("node.few_files" in node.log_text(), "the log says that limits were lowered")
 
