@@ -46,16 +46,6 @@ if get_option('fuzz')
   add_project_link_arguments('-fsanitize=address,undefined', language: ['c', 'cpp'])
 endif
 
-# The same checks in less code, which halves the time that clang takes (docs/decisions/0041): only what is small is
-# inlined, and an address is checked by a call.
-if cpp.get_id() == 'clang' and (get_option('fuzz') or get_option('b_sanitize') != 'none')
-  add_project_arguments('-mllvm=-inline-threshold=25', '-mllvm=-inlinehint-threshold=25', language: 'cpp')
-  if get_option('fuzz') or get_option('b_sanitize').contains('address')
-    add_project_arguments('-fsanitize-address-outline-instrumentation', '-mllvm=-asan-optimize-callbacks',
-                          language: 'cpp')
-  endif
-endif
-
 # In a unity build each source is included from a generated one, so that g++ takes it for a header and
 # warns of its anonymous namespaces.
 if get_option('unity') != 'off'

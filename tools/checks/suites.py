@@ -185,6 +185,7 @@ def containers(runner, tally):
 
 ASAN = {"ASAN_OPTIONS": "detect_leaks=1:abort_on_error=0:halt_on_error=1",
         "UBSAN_OPTIONS": "halt_on_error=1:print_stacktrace=1"}
+ASAN_KIND = "address" if BRIEF else "asan"
 TSAN = {"TSAN_OPTIONS": "halt_on_error=1:second_deadlock_stack=1"}
 
 
@@ -195,12 +196,12 @@ def without_long_stories(jobs):
 
 
 def asan(runner, tally):
-    build(runner, "asan")
+    build(runner, ASAN_KIND)
     ahead.end()  # these programs fill the processors by themselves
-    stories, *seeds = sim_jobs("asan", 200 if FULL else 10, 2, ASAN)
-    jobs = ([] if BRIEF else [stories]) + seeds + room_jobs(tally, "asan", ROOMS, ASAN)
+    stories, *seeds = sim_jobs(ASAN_KIND, 200 if FULL else 10, 2, ASAN)
+    jobs = ([] if BRIEF else [stories]) + seeds + room_jobs(tally, ASAN_KIND, ROOMS, ASAN)
     doctests(runner, tally, jobs if FULL else without_long_stories(jobs))
-    python_tests(runner, tally, "sanitized", {**ASAN, "FASTREG": f"{tree.ROOT}/build/asan/fastreg"})
+    python_tests(runner, tally, "sanitized", {**ASAN, "FASTREG": f"{tree.ROOT}/build/{ASAN_KIND}/fastreg"})
 
 
 def test_files(tally, room, wanted):
@@ -248,10 +249,13 @@ SUITES = [
     (containers, 300, "both images with a dockerd of its own: the run line, a volume, three nodes by Compose"),
 ]
 
-# What --brief does not run. It is said at the end of every such check.
+# What --brief does not run (docs/decisions/0041). It is said at the end of every such check.
+ALL_OF_IT = "all of it"  # unless the suite is named
 LEFT_OUT = {
     sim: "seeds 251 to 1,000, and the search of seeds for the planted mutants",
-    asan: "the simulator's stories, which sim runs without a sanitizer",
+    fuzz: ALL_OF_IT,
+    asan: "UBSan; the simulator's stories, which sim runs without a sanitizer",
+    tsan: ALL_OF_IT,
     rdma: "the image; two machines on Soft-iWARP; all but six cases of real nodes; 1,800 of 2,000 connections",
 }
 
@@ -259,5 +263,5 @@ LEFT_OUT = {
 PACKAGES = {"integration": ["demo", "mirror", "bench"], "rdma": ["containers"], "clients": ["clients", "mirror"],
             "containers": ["containers"], "fuzz": ["sanitizers"], "asan": ["sanitizers"], "tsan": ["sanitizers"],
             "sim": ["simulator"]}
-KINDS = {"integration": "release", "clients": "release", "containers": "release", "fuzz": "fuzz", "asan": "asan",
-         "tsan": "tsan"}
+KINDS = {"integration": "release", "clients": "release", "containers": "release", "fuzz": "fuzz",
+         "asan": ASAN_KIND, "tsan": "tsan"}

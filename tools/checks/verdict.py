@@ -51,7 +51,7 @@ def run_suites(suites, left_out=()):
         total.passed += tally.passed
         total.failed += tally.failed
         total.skipped += tally.skipped
-    for suite in (suite for suite, _, _ in suites if suite in left_out):
+    for suite in left_out:
         print(f"not run of {suite.__name__}: {left_out[suite]}")
     for name in total.failed:
         print(f"FAILED {name}")
