@@ -9,9 +9,10 @@ doctest_main = static_library('fr_doctest_main', 'main.cc', dependencies: doctes
 # An assertion without a `try` of its own compiles in three quarters of the time; what it throws fails the whole story.
 simulation_dep = declare_dependency(link_with: doctest_main, dependencies: doctest,
                                     compile_args: '-DDOCTEST_CONFIG_SUPER_FAST_ASSERTS')
-# A story runs once: to optimize it takes longer than it runs. Its room is compiled as it ships all the same. Tests that
-# simulate crowds or days spend their time in code of their own, and take simulation_dep.
-doctest_dep = declare_dependency(dependencies: simulation_dep, compile_args: '-Og')
+# A story runs once: to optimize it, and what it takes from headers, is longer than its run. Tests that simulate crowds or
+# days spend their time in code of their own, and take simulation_dep. In build/dev all have the flags of the release.
+story_args = get_option('unity') == 'off' ? [] : ['-Og']
+doctest_dep = declare_dependency(dependencies: simulation_dep, compile_args: story_args)
 
 check_sources = find_program('../tools/check-sources')
 test('sources', check_sources, suite: 'unit')

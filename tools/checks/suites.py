@@ -45,10 +45,23 @@ def power_cuts(runner, tally, kind):
         tally.ok() if code == 0 else tally.bad(f"power_campaign {1 + i * share // 10} {share}: exit {code}")
 
 
+def replays(runner, tally):
+    """Every input that is kept of a fuzzer, once more; this needs no clang."""
+    found = programs("tests", "fuzz")
+    if not found:
+        tally.bad("no program replays a corpus")
+    names = [os.path.basename(program).removesuffix("_replay") for program in found]
+    jobs = [([program, f"{tree.ROOT}/tests/fuzz/corpus/{name}"], None) for program, name in zip(found, names)]
+    for name, (code, output) in zip(names, runner.run_all(jobs)):
+        passed = code == 0 and re.search(r"^[1-9]\d* inputs passed$", output, re.M)
+        tally.ok() if passed else tally.bad(f"{name}_replay: exit {code}, {tail(output, 1)}")
+
+
 def unit(runner, tally):
     build(runner, "tests")
     doctests(runner, tally, room_jobs(tally, "tests", ROOMS))
     power_cuts(runner, tally, "tests")
+    replays(runner, tally)
     every_source_is_built(tally)
     if FULL:
         build(runner, "dev")  # each file stands alone
@@ -112,7 +125,7 @@ def rdma(runner, tally):
     if BRIEF:
         python_tests(runner, tally, "rdma", {"FR_BRIEF": "1"}, without=["test_image.py"])
     else:
-        python_tests(runner, tally, "rdma")
+        python_tests(runner, tally, "rdma", {"FR_BRIEF": ""})
 
 
 def fuzz(runner, tally):
@@ -252,7 +265,7 @@ SUITES = [
 # What --brief does not run (docs/decisions/0041). It is said at the end of every such check.
 ALL_OF_IT = "all of it"  # unless the suite is named
 LEFT_OUT = {
-    sim: "seeds 251 to 1,000, and the search of seeds for the planted mutants",
+    sim: "seeds 251 to 1,000, and so the proof that a liar withheld links; the search of seeds for the mutants",
     fuzz: ALL_OF_IT,
     asan: "UBSan; the simulator's stories, which sim runs without a sanitizer",
     tsan: ALL_OF_IT,
