@@ -5,7 +5,7 @@ import sys
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from vm import BRIEF, DEVICES, OUT, Counts, count, guest  # noqa: E402
 
-# All that runs in a brief check: a swarm on each device, and one loss of each kind.
+# All that runs in a brief check: a swarm on each device, and the loss of a peer, a link, a fabric and a device.
 FEW = {"rxe0": ["test_chunks_go_by_rdma_between_all_who_pull", "test_a_peer_killed_in_mid_chunk",
                 "test_the_link_goes_down"],
        "siw0": ["test_chunks_go_by_rdma_between_all_who_pull", "test_rdma_falls_silent_and_tcp_does_not",

@@ -122,10 +122,7 @@ def rdma(runner, tally):
     runner.end += time.monotonic() - start
     if code != 0:
         raise RuntimeError(f"tools/rdma-vm does not start: {tail(output)}")
-    if BRIEF:
-        python_tests(runner, tally, "rdma", {"FR_BRIEF": "1"}, without=["test_image.py"])
-    else:
-        python_tests(runner, tally, "rdma", {"FR_BRIEF": ""})
+    python_tests(runner, tally, "rdma", {"FR_BRIEF": "1" if BRIEF else ""}, without=["test_image.py"] if BRIEF else [])
 
 
 def fuzz(runner, tally):
