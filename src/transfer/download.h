@@ -10,6 +10,8 @@
 #include <vector>
 
 #include "base/chunk_map.h"
+#include "transfer/ask_order.h"
+#include "transfer/chain_pause.h"
 #include "transfer/chain_trust.h"
 #include "transfer/context.h"
 #include "transfer/pacing.h"
@@ -167,11 +169,10 @@ class Download {
 
     // download_pick.cc
     void measure_round_trip();
+    /// Those that may be asked now, the best first (source_choice.h).
     [[nodiscard]] std::vector<Choice> choices(Instant now, std::size_t source_count);
     /// Those that choices() leaves out because they offer each chunk once; they may have nothing left to offer.
     [[nodiscard]] std::vector<Choice> offering_sources(Instant now);
-    /// It offers each chunk once, and has offered and refused nothing to this node for a while.
-    [[nodiscard]] bool quiet(Instant now, const NodeId& node, const Neighbour& source) const;
     /// Whom to ask for the chunk that a reader waits for and none of choices() has: a whole copy that offers others.
     [[nodiscard]] std::optional<NodeId> source_for_reader(Instant now, ChunkIndex head);
     bool take_offer(Instant now, Outbox& out);
@@ -211,10 +212,8 @@ class Download {
     void mark_stale(Instant now);
     bool ask_endgame(Instant now, const std::vector<Choice>& peers, Outbox& out);
     void hedge(Instant now, Outbox& out);
-    /// It gets the blob from a registry and offers it, in this zone; and a first chunk has come, from whomever.
+    /// A fetcher (fetcher_choice.h), and a first chunk has come, from whomever.
     [[nodiscard]] bool is_fetcher_to_ask(const Neighbour& neighbour) const;
-    /// One that is asked of nobody, a reader's before others; or else a second copy.
-    [[nodiscard]] std::optional<ChunkIndex> chunk_for_fetcher(Instant now, const Neighbour& fetcher) const;
     /// Only while nothing comes to this node.
     bool ask_fetcher(Instant now, Outbox& out);
     void end_standstill(Instant now, Outbox& out);
@@ -239,7 +238,6 @@ class Download {
     [[nodiscard]] bool has_more_links(const Neighbour& neighbour) const;
     void note_missing_links(Instant now);
     [[nodiscard]] Duration links_within() const { return context_.silent_after() / 2; }
-    [[nodiscard]] bool at_dead_end(Instant now) const;
     [[nodiscard]] bool goes_by_old_chain(const Neighbour& neighbour) const;
     void ask_who_withdrew(Instant now, Outbox& out);
     [[nodiscard]] bool is_heard(Instant now, const NodeId& node, const Neighbour& neighbour) const;
@@ -248,10 +246,7 @@ class Download {
     void remember_links();
     void chain_dropped(Outbox& out);
     void absolve_suspects();
-    [[nodiscard]] bool waits_for_its_turn(Instant now) const;
-    [[nodiscard]] bool chain_in_doubt(Instant now) const;
-    [[nodiscard]] bool chain_leads_nowhere(Instant now) const;
-    [[nodiscard]] Instant stood_since() const;
+    [[nodiscard]] ChainPause chain_pause(Instant now) const;
     void reconsider_chain(Instant now, Outbox& out);
     void set_chain_aside(Instant now, Outbox& out);
     void settle_limbo(Outbox& out);

@@ -11,10 +11,6 @@ namespace {
 
 constexpr Duration kChainRetryFirst = 5ms;  // of one that has no links yet
 constexpr Duration kChainRetryMax = 500ms;
-constexpr Duration kChainStall = 2s;        // without a chunk, under links that others contradict
-constexpr Duration kChainLeft = 6s;         // without a chunk, until one that was left is heard again
-constexpr Duration kChunkWithin = 30s;      // longer, a chunk on its way says nothing for the links
-constexpr std::size_t kManyWithdrew = 3;    // neighbours, and a third of all
 
 }  // namespace
 
@@ -130,19 +126,6 @@ void Download::note_missing_links(Instant now) {
     if (missing) links_due_ = std::min(links_due_, now + links_within());
 }
 
-/// The chain is whole and hearsay, no chunk comes, and no registry tells this node. It may be forged if nobody has the
-/// missing chunks, or if many have left it: all others would queue at the forger, each for its own proof.
-bool Download::at_dead_end(Instant now) const {
-    // Who has left one chain already has many withdrawals around it, and its client has had a body cut.
-    const Duration pause = trust_.has_left() ? kChainWithin : kChainPause;
-    if (trust_.givers().empty() || first_hand() || now < stored_at_ + pause) return false;
-    const auto withdrew = [](const auto& one) { return one.second.withdrew; };
-    const auto withdrawn = static_cast<std::size_t>(std::ranges::count_if(swarm_.all(), withdrew));
-    if (withdrawn >= std::max(kManyWithdrew, (swarm_.all().size() + 2) / 3)) return true;
-    if (chain_taken_again_) return !has_source(now);
-    return !source_in_sight_ && now >= stored_at_ + kChainWithin;
-}
-
 /// It has more chunks than the new chain has links yet. Requests to such would fill all places, and bring nothing.
 bool Download::goes_by_old_chain(const Neighbour& neighbour) const {
     return trust_.has_left() && !neighbour.authority() && neighbour.has.set_count() > trust_.usable_end();
@@ -150,7 +133,7 @@ bool Download::goes_by_old_chain(const Neighbour& neighbour) const {
 
 /// Who has found a forgery out has withdrawn its chunks.
 void Download::ask_who_withdrew(Instant now, Outbox& out) {
-    if (!at_dead_end(now)) return;
+    if (!chain_pause(now).at_dead_end()) return;
     int room = 2;  // for those that only pass links on
     std::vector<NodeId> nodes;
     for (const auto& [node, neighbour] : swarm_.all()) {
@@ -182,48 +165,32 @@ void Download::ask_chain_of(Instant now, const NodeId& node, Neighbour& neighbou
     context_.send(out, node, wire::ChainRequest{digest_, *size_, offset});
 }
 
-/// Other blobs come meanwhile, so that a pause of this one says nothing against its links.
-bool Download::waits_for_its_turn(Instant now) const {
-    return source_in_sight_ && now < context_.any_chunk_stored_at + kChainStall && now < stored_at_ + kChunkWithin;
-}
-
-/// A chunk did not fit these links, and since then none came at all: who gave them may be the liar, and silent.
-bool Download::chain_in_doubt(Instant now) const {
-    if (trust_.givers().empty() || now < stored_at_ + kChainStall || waits_for_its_turn(now)) return false;
+ChainPause Download::chain_pause(Instant now) const {
     const auto credible = [&](const auto& one) { return !context_.peer(one.first).convicted(now); };
     const auto apart = [&](const auto& one) { return one.second.apart && credible(one); };
-    if (std::ranges::none_of(suspects_, credible) && std::ranges::none_of(dissent_, apart)) return false;
-    return std::ranges::none_of(requests_.all(), [&](const Request& request) {
-        return request.got > 0 && now < request.sent + kChunkWithin;
-    });
+    return {.now = now,
+            .trust = trust_,
+            .swarm = swarm_,
+            .requests = requests_,
+            .stored_at = stored_at_,
+            .any_stored_at = context_.any_chunk_stored_at,
+            .has_chunks = have_.set_count() > 0,
+            .first_hand = first_hand(),
+            .source_in_sight = source_in_sight_,
+            .taken_again = chain_taken_again_,
+            .has_source = chain_taken_again_ && has_source(now),
+            .chunk_against = std::ranges::any_of(suspects_, credible) || std::ranges::any_of(dissent_, apart)};
 }
 
 void Download::reconsider_chain(Instant now, Outbox& out) {
-    if (now >= stood_since() + kChainLeft) trust_.hear_again();
-    if (chain_in_doubt(now)) {
+    const ChainPause pause = chain_pause(now);
+    if (pause.hears_again()) trust_.hear_again();
+    if (pause.in_doubt()) {
         doubted_givers_.clear();
         for (const auto& [giver, authority] : trust_.givers()) doubted_givers_.insert(giver);
         return set_chain_aside(now, out);
     }
-    if (chain_leads_nowhere(now)) set_chain_aside(now, out);
-}
-
-/// Others contradict the links, and nothing comes by them. While chunks come a mere word is too little, whoever gives
-/// it: clients have been sent them, and would have their bodies cut (docs/decisions/0034).
-bool Download::chain_leads_nowhere(Instant now) const {
-    using Objection = ChainTrust::Objection;
-    const Objection objection = trust_.objection();
-    if (trust_.givers().empty() || objection == Objection::none) return false;
-    if (trust_.whole()) return at_dead_end(now) && objection != Objection::one_voice;
-    const bool relayed = std::ranges::none_of(trust_.givers(), [](const auto& giver) { return giver.second; });
-    const bool outranked = relayed && objection == Objection::authority;
-    if (outranked && have_.set_count() == 0 && requests_.all().empty()) return true;
-    return now >= stood_since() + (outranked ? kChainWithin : kChainStall);
-}
-
-/// Since when no chunk has come: of any blob, as long as that may explain a pause of this one.
-Instant Download::stood_since() const {
-    return std::clamp(context_.any_chunk_stored_at, stored_at_, stored_at_ + kChunkWithin);
+    if (pause.leads_nowhere()) set_chain_aside(now, out);
 }
 
 void Download::set_chain_aside(Instant now, Outbox& out) {

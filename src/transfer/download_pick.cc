@@ -1,16 +1,11 @@
-// What to ask for next, of whom: offers, then the window at a reader's head, then the rarest.
+// The next request: each kind of it, in the order of ask_order.h, to the peers of source_choice.h.
 #include <algorithm>
 #include <tuple>
 
 #include "transfer/download.h"
+#include "transfer/source_choice.h"
 
 namespace fastreg::transfer {
-namespace {
-
-constexpr double kStaleCost = 64;
-constexpr Duration kOffersQuiet = 500ms;
-
-}  // namespace
 
 std::size_t Download::outstanding_limit() const { return pacing_.outstanding(context_.options, round_trip_); }
 
@@ -32,30 +27,25 @@ bool Download::in_order() const {
 }
 
 std::vector<Download::Choice> Download::choices(Instant now, std::size_t source_count) {
-    const bool few = source_count <= 2;
-    const std::size_t limit = context_.options.per_peer + (few ? outstanding_limit() : 0);
-    // A source that offers each chunk once is asked for none while others give something: the first copies would go to
-    // those that ask most, and whoever is refused has lost a turn. In a large swarm a node's offers are seconds apart.
     const bool starving = std::ranges::none_of(requests_.all(), [&](const Request& request) {
         const Neighbour* source = swarm_.find(request.from);
         return request.counted && source != nullptr && !source->offering;
     });
-    // What a fetcher has to spare is for those that stand still.
-    const bool got_chunk_lately = now < stored_at_ + context_.silent_after() / 2;
+    const SourceChoice choice{.now = now,
+                              .options = context_.options,
+                              .tau = pacing_.tau(),
+                              .outstanding = outstanding_limit(),
+                              .sources = source_count,
+                              .open = picker_.open_count(),
+                              .passes_through = window_ > 0,
+                              .starving = starving,
+                              .spares_fetcher = pacing_.measured() && now < stored_at_ + context_.silent_after() / 2,
+                              .room_abroad = swarm_.far_count() == 0 || room_abroad()};
     std::vector<Choice> peers;
     for (auto& [node, neighbour] : swarm_.all()) {
-        if (got_chunk_lately && is_fetcher_to_ask(neighbour)) continue;
         if (!neighbour.answered || neighbour.has.set_count() == 0 || goes_by_old_chain(neighbour)) continue;
-        if (window_ == 0 && neighbour.offering && !(starving && quiet(now, node, neighbour))) continue;
-        if (window_ == 0 && neighbour.far && !room_abroad()) continue;
-        const Peer& peer = context_.peer(node);
-        if (!peer.usable(now) || peer.outstanding() >= limit) continue;
-        const bool stale = requests_.stale_at(node);
-        if (!few && stale) continue;
-        // Who was silent gets its next chance while there is something else to fetch meanwhile.
-        const bool risky = stale || (peer.on_probation() && picker_.open_count() <= context_.options.endgame_chunks);
-        const double cost = peer.cost(pacing_.tau()) * (risky ? kStaleCost : 1);
-        peers.push_back({cost, context_.rng.next(), &node, &neighbour});
+        const auto cost = choice.cost(neighbour, context_.peer(node), requests_.stale_at(node));
+        if (cost) peers.push_back({*cost, context_.rng.next(), &node, &neighbour});
     }
     std::ranges::sort(peers, [](const Choice& a, const Choice& b) {
         return std::tie(a.cost, a.tie) < std::tie(b.cost, b.tie);
@@ -71,10 +61,6 @@ std::vector<Download::Choice> Download::offering_sources(Instant now) {
     return peers;
 }
 
-bool Download::quiet(Instant now, const NodeId& node, const Neighbour& source) const {
-    return now >= std::max(source.quiet_since, context_.peer(node).refused_at()) + kOffersQuiet;
-}
-
 std::optional<NodeId> Download::source_for_reader(Instant now, ChunkIndex head) {
     const bool alone = UrgentWindow::out_of_turn(head, have_, swarm_);
     const bool overdue = urgent_.is_overdue(now, head);
@@ -82,7 +68,7 @@ std::optional<NodeId> Download::source_for_reader(Instant now, ChunkIndex head) 
         if (!neighbour.offering || !neighbour.has.has(head) || requests_.asked(node, head)) continue;
         const Peer& peer = context_.peer(node);
         if (!peer.usable(now) || peer.outstanding() >= context_.options.per_peer) continue;
-        if (alone || (overdue && quiet(now, node, neighbour))) return node;
+        if (alone || (overdue && SourceChoice::quiet(now, neighbour, peer))) return node;
     }
     return alone ? swarm_.distant_seed(now, context_) : std::nullopt;
 }
@@ -90,14 +76,29 @@ std::optional<NodeId> Download::source_for_reader(Instant now, ChunkIndex head) 
 bool Download::request_one(Instant now, Outbox& out) {
     if (over_ || !opened_ || complete() || waiting_for_room_) return false;
     if (requests_.landed_count() >= context_.options.outstanding_max) return false;
-    if (ask_trial(now, out)) return true;
-    if (window_ > 0) return ask_passing(now, choices(now, sources()), out);
-    if (take_offer(now, out)) return true;
-    const std::vector<Choice> peers = choices(now, sources());
-    // The fetcher last: anybody can say that it is one, and two could turn a request away by turns.
-    if (picker_.open_count() == 0) return ask_endgame(now, peers, out) || ask_fetcher(now, out);
-    if (ask_deciding(now, peers, out) || ask_window(now, peers, out)) return true;
-    return (!peers.empty() && ask_next(now, peers, out)) || ask_fetcher(now, out);
+    std::optional<std::vector<Choice>> sorted;
+    const auto peers = [&]() -> const std::vector<Choice>& {
+        if (!sorted) sorted = choices(now, sources());
+        return *sorted;
+    };
+    const auto asks = [&](Ask kind) {
+        switch (kind) {
+            case Ask::trial: return ask_trial(now, out);
+            case Ask::passing: return ask_passing(now, peers(), out);
+            case Ask::offered: return take_offer(now, out);
+            case Ask::deciding: return ask_deciding(now, peers(), out);
+            case Ask::window: return ask_window(now, peers(), out);
+            case Ask::rarest: return !peers().empty() && ask_next(now, peers(), out);
+            case Ask::endgame: return ask_endgame(now, peers(), out);
+            case Ask::spare: return ask_fetcher(now, out);
+        }
+        return false;
+    };
+    const AskOrder order{.passes_through = window_ > 0, .all_asked_for = picker_.open_count() == 0};
+    for (const Ask kind : order.kinds()) {
+        if (asks(kind)) return true;
+    }
+    return false;
 }
 
 bool Download::take_offer(Instant now, Outbox& out) {

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "transfer/download.h"
+#include "transfer/fetcher_choice.h"
 
 namespace fastreg::transfer {
 namespace {
@@ -80,37 +81,20 @@ Instant Download::standstill_due(const Request& request, CopyFrom whom) const {
 }
 
 bool Download::is_fetcher_to_ask(const Neighbour& neighbour) const {
-    return neighbour.first_hand && neighbour.offering && !neighbour.far && !goes_by_old_chain(neighbour) &&
-           pacing_.measured();
-}
-
-std::optional<ChunkIndex> Download::chunk_for_fetcher(Instant now, const Neighbour& fetcher) const {
-    for (const ChunkIndex head : heads()) {
-        if (head < trust_.usable_end() && picker_.is_open(head) && fetcher.has.has(head)) return head;
-    }
-    if (const auto open = picker_.first(fetcher.has, {0, trust_.usable_end()})) return open;
-    for (const Request& request : requests_.all()) {
-        // Only behind a peer that does not offer: two that do could hand a chunk to each other for ever.
-        const auto asked = swarm_.all().find(request.from);
-        if (asked == swarm_.all().end() || asked->second.offering) continue;
-        if (request.trial || !fetcher.has.has(request.chunk)) continue;
-        const Instant sent = requests_.last_sent(request.chunk);
-        if (now >= context_.standstill.due_at_fetcher(context_.silent_after(), sent)) return request.chunk;
-    }
-    return {};
+    return FetcherChoice::is_fetcher(neighbour) && !goes_by_old_chain(neighbour) && pacing_.measured();
 }
 
 bool Download::ask_fetcher(Instant now, Outbox& out) {
     if (now < context_.standstill.due_at_fetcher(context_.silent_after())) return false;
-    const Peer* best = nullptr;  // of several, the one whose last refusal is oldest
+    const std::vector<ChunkIndex> awaited = heads();
+    const FetcherChoice choice{
+        now, swarm_, picker_, requests_, context_.standstill, context_.silent_after(), trust_.usable_end(), awaited};
+    const Peer* best = nullptr;
     ChunkIndex wanted = 0;
     for (const auto& [node, neighbour] : swarm_.all()) {
-        if (!is_fetcher_to_ask(neighbour)) continue;
-        const Peer& peer = context_.peer(node);
-        if (!peer.usable(now) || peer.doubtful(now) || peer.outstanding() > 0) continue;
-        if (best != nullptr && best->refused_at() <= peer.refused_at()) continue;
-        if (const auto chunk = chunk_for_fetcher(now, neighbour)) {
-            best = &peer;
+        if (!is_fetcher_to_ask(neighbour) || !choice.prefers(context_.peer(node), best)) continue;
+        if (const auto chunk = choice.chunk_of(neighbour)) {
+            best = &context_.peer(node);
             wanted = *chunk;
         }
     }

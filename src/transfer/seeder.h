@@ -1,8 +1,8 @@
 // The blobs that are whole here, or come from a registry to here first, and the nodes that download them from us.
 // While at least two do, each chunk is offered once, in index order, round robin, so that the first copies go to
 // different nodes; several whole copies share the chunks out. Afterwards this node is a source like any other. Blobs
-// take turns at the few offers that the uplink has room for. Which chunk, to whom last, how many, for how long and
-// who is served without one is decided in first_copies.h, keepers.h, offer_pace.h and unoffered.h. Inside the core.
+// take turns at the few offers that the uplink has room for. Which chunk, to whom, how many, for how long and who is
+// served without one is decided in first_copies.h, offer_turn.h, offer_pace.h and unoffered.h. Inside the core.
 #pragma once
 
 #include <cstdint>

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "transfer/offer_turn.h"
 #include "transfer/seeder.h"
 #include "transfer/unoffered.h"
 
@@ -107,21 +108,21 @@ bool Seeder::passes_on(Instant now, const NodeId& node) const {
 }
 
 std::map<NodeId, Seeder::Leech>::iterator Seeder::next_leech(Instant now, Seed& seed) const {
-    const std::size_t each = std::max<std::size_t>(1, offers_that_wait(seed) / seed.leeches.size());
+    const auto speaks = [](const auto& entry) { return !entry.second.declined && !entry.second.mute; };
+    const OfferTurn turn{offers_that_wait(seed), seed.leeches.size(), std::ranges::any_of(seed.leeches, speaks)};
     auto it = seed.leeches.upper_bound(last_offered_);
-    auto slow = seed.leeches.end();  // better than nobody
-    // Each offer to one that has stopped holds a place until it lapses. A dozen such would hold all places, and the
-    // longer, the more slowly chunks leave.
-    const bool any_speaks = std::ranges::any_of(
-        seed.leeches, [](const auto& entry) { return !entry.second.declined && !entry.second.mute; });
+    auto last_resort = seed.leeches.end();
     for (std::size_t n = 0; n < seed.leeches.size(); ++n, ++it) {
         if (it == seed.leeches.end()) it = seed.leeches.begin();
-        if (it->second.declined || it->second.open >= each || now < it->second.offer_from) continue;
-        if (it->second.deceived || (it->second.mute && any_speaks)) continue;
-        if (passes_on(now, it->first)) return it;
-        if (slow == seed.leeches.end()) slow = it;
+        const Leech& leech = it->second;
+        const OfferTurn::Is is = turn.of({.open = leech.open,
+                                          .takes = !leech.declined && !leech.deceived && now >= leech.offer_from,
+                                          .mute = leech.mute,
+                                          .passes_on = passes_on(now, it->first)});
+        if (is == OfferTurn::Is::now) return it;
+        if (is == OfferTurn::Is::if_nobody_else && last_resort == seed.leeches.end()) last_resort = it;
     }
-    return slow;
+    return last_resort;
 }
 
 void Seeder::open_offer(Instant now, Seed& seed, const NodeId& to, Leech& leech, ChunkIndex chunk, bool asked) {
@@ -202,16 +203,12 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const Digest& di
     const auto leech = seed.leeches.find(from);
     if (leech != seed.leeches.end()) leech->second.hear(now);
     if (!seed.offering || leech == seed.leeches.end() || leech->second.declined) return Asked::freely;
-    if (seed.open.empty()) {
-        if (seed.in_line || now < spreads_until(seed)) return Asked::elsewhere;  // it waits for its turn
-        // It waits for the registry, and what it was told of copies may be a lie. But if all were served who ask now,
-        // the registry's next chunks would queue behind them (docs/decisions/0039).
-        return give_spare_copy(now, seed, from, leech->second, chunk);
-    }
     UnofferedRequest request{.urgent = urgent,
                              .open_to_asker = leech->second.open,
                              .room = may_offer(now, seed),
                              .all_offered = all_offered(seed),
+                             .between_offers = seed.open.empty(),
+                             .waits_for_turn = seed.in_line || now < spreads_until(seed),
                              .waits_for_registry = seed.still_comes(now) && line_.empty(),
                              .open = open_offers(),
                              .asker_has_open = std::ranges::count(seed.open, from, &OpenOffer::to) > 0,

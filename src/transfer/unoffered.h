@@ -17,6 +17,9 @@ struct UnofferedRequest {
     bool room = false;         // the source may open another offer
     bool all_offered = false;  // and has no chunk, of any blob, to make one of
 
+    bool between_offers = false;  // none of this blob is open
+    bool waits_for_turn = false;  // other blobs have the uplink, or this one's last chunk is still being passed on
+
     bool waits_for_registry = false;  // which has given some of this blob lately; and no blob waits for room to offer
     std::size_t open = 0;             // offers of all blobs whose nodes have not yet said that they have the chunk
     bool asker_has_open = false;      // one of them, of this blob, is to the node that asks
@@ -36,7 +39,7 @@ struct UnofferedRequest {
     }
 
     [[nodiscard]] bool is_served() const {
-        if (under_way || open_to_asker >= kOpenEach) return false;
+        if (between_offers || under_way || open_to_asker >= kOpenEach) return false;
         // Copies at nodes that do not pass them on are no other source for a reader that waits.
         if (has_copy && (just_taken || !(urgent || source_is_idle()))) return false;
         return urgent || stuck || room;
@@ -44,7 +47,12 @@ struct UnofferedRequest {
 
     /// Not served by that rule, it may get a spare copy: the registry is slower than the uplink, and all wait for the
     /// same few chunks. The registry's next one waits behind three such at most (docs/decisions/0040).
-    [[nodiscard]] bool gets_spare_copy() const { return waits_for_registry && open < kOpenSpare && !asker_has_open; }
+    [[nodiscard]] bool gets_spare_copy() const {
+        // It waits for the registry, and what it was told of copies may be a lie. But if all were served who ask now,
+        // the registry's next chunks would queue behind them: this copy is an open offer (docs/decisions/0039).
+        if (between_offers) return !waits_for_turn;
+        return waits_for_registry && open < kOpenSpare && !asker_has_open;
+    }
 
     static constexpr std::size_t kOpenEach = 4;
     static constexpr std::size_t kOpenSpare = 4;

@@ -1,0 +1,35 @@
+#include "transfer/source_choice.h"
+
+#include <algorithm>
+
+#include "transfer/fetcher_choice.h"
+
+namespace fastreg::transfer {
+namespace {
+
+constexpr std::size_t kFewSources = 2;
+constexpr double kRiskyCost = 64;  // times
+constexpr Duration kOffersQuiet = 500ms;
+
+}  // namespace
+
+std::optional<double> SourceChoice::cost(const Neighbour& neighbour, const Peer& peer, bool stale) const {
+    // What a fetcher has to spare is for those that stand still.
+    if (spares_fetcher && FetcherChoice::is_fetcher(neighbour)) return {};
+    // A source that offers each chunk once is asked for none while others give something: the first copies would go to
+    // those that ask most, and whoever is refused has lost a turn. In a large swarm a node's offers are seconds apart.
+    if (!passes_through && neighbour.offering && !(starving && quiet(now, neighbour, peer))) return {};
+    if (!passes_through && neighbour.far && !room_abroad) return {};
+    const bool few = sources <= kFewSources;
+    if (!peer.usable(now) || peer.outstanding() >= options.per_peer + (few ? outstanding : 0)) return {};
+    if (stale && !few) return {};
+    // Who was silent gets its next chance while there is something else to fetch meanwhile.
+    const bool risky = stale || (peer.on_probation() && open <= options.endgame_chunks);
+    return peer.cost(tau) * (risky ? kRiskyCost : 1);
+}
+
+bool SourceChoice::quiet(Instant now, const Neighbour& source, const Peer& peer) {
+    return now >= std::max(source.quiet_since, peer.refused_at()) + kOffersQuiet;
+}
+
+}  // namespace fastreg::transfer
