@@ -40,6 +40,14 @@ TEST_CASE("spare copies are given behind a registry alone, while few offers are 
     CHECK_FALSE(request.gets_spare_copy());
 }
 
+TEST_CASE("with no offer open, one copy goes to whoever asks first, unless the blob waits for its turn") {
+    UnofferedRequest request{.urgent = true, .room = true, .between_offers = true};
+    CHECK_FALSE(request.is_served());
+    CHECK(request.gets_spare_copy());
+    request.waits_for_turn = true;
+    CHECK_FALSE(request.gets_spare_copy());
+}
+
 TEST_CASE("a taker has less time to pass a chunk on when the source is idle, and more when other blobs wait") {
     const OfferPace pace;
     const Duration usual = UnofferedRequest{}.time_to_pass_on(pace, false);
