@@ -15,6 +15,7 @@
 #include "transfer/overtaken.h"
 #include "transfer/patience.h"
 #include "transfer/peer.h"
+#include "transfer/send_window.h"
 #include "transfer/standstill.h"
 
 namespace fastreg::transfer {
@@ -37,6 +38,7 @@ struct Context {
     Patience patience{};
     Standstill standstill{};
     Overtaken overtaken{};
+    SendWindow send_window{};
 
     [[nodiscard]] Peer& peer(const NodeId& id) { return peers.try_emplace(id, id).first->second; }
     [[nodiscard]] const Peer* find_peer(const NodeId& id) const {

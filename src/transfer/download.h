@@ -207,6 +207,7 @@ class Download {
     /// The two halves of ask(), for who changes the order before it goes.
     Request& begin_request(Instant now, const NodeId& node, ChunkIndex chunk, bool extra, Outbox& out);
     [[nodiscard]] FetchChunk order_for(const Request& request) const;
+    [[nodiscard]] bool is_urgent(const Request& request) const;
 
     // download_slow.cc
     void mark_stale(Instant now);

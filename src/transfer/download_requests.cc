@@ -3,6 +3,7 @@
 
 #include "transfer/download.h"
 #include "transfer/download_times.h"
+#include "transfer/urgency.h"
 
 namespace fastreg::transfer {
 
@@ -32,10 +33,24 @@ Request& Download::begin_request(Instant now, const NodeId& node, ChunkIndex chu
     return request;
 }
 
+bool Download::is_urgent(const Request& request) const {
+    const auto source = swarm_.all().find(request.from);
+    const auto is_coming = [](const Request& other) { return other.at_peer && !other.abandoned && other.got > 0; };
+    const Urgency urgency{
+        .awaited = std::ranges::count(heads(), request.chunk) > 0,
+        .source_offers = source == swarm_.all().end() || source->second.offering,  // or had no place for this node
+        .chunks = grid_.count(),
+        .downloaders = swarm_.downloaders(),
+        .age = request.sent - since_,
+        .tau = pacing_.measured() ? pacing_.tau() : Duration{},
+        .stood = std::ranges::any_of(requests_.all(), is_coming) ? Duration{}
+                                                                 : context_.standstill.stood(request.sent)};
+    return urgency.is_urgent();
+}
+
 FetchChunk Download::order_for(const Request& request) const {
     const ByteView start = trust_.start_of(request.chunk);
     const ByteView end = trust_.end_of(request.chunk);
-    const std::vector<ChunkIndex> waiting = heads();
     return {.from = request.from,
             .request = request.id,
             .digest = digest_,
@@ -43,7 +58,7 @@ FetchChunk Download::order_for(const Request& request) const {
             .chunk = request.chunk,
             .start_link = Bytes(start.begin(), start.end()),
             .end_link = Bytes(end.begin(), end.end()),
-            .urgent = std::ranges::find(waiting, request.chunk) != waiting.end(),
+            .urgent = is_urgent(request),
             .second_copy = request.extra,
             .trial = request.trial};
 }

@@ -274,6 +274,13 @@ std::vector<NodeId> Seeder::others_with(const Digest& digest, ChunkIndex chunk, 
     return nodes;
 }
 
+std::size_t Seeder::downloaders(Instant now, const Digest& digest) const {
+    const auto it = seeds_.find(digest);
+    if (it == seeds_.end()) return 0;
+    const auto is_heard = [&](const auto& entry) { return now < entry.second.seen + kLeechIdle; };
+    return static_cast<std::size_t>(std::ranges::count_if(it->second.leeches, is_heard));
+}
+
 std::optional<std::uint64_t> Seeder::size_of(const Digest& digest) const {
     const auto it = seeds_.find(digest);
     if (it == seeds_.end() || !it->second.here.full()) return {};

@@ -55,6 +55,8 @@ class Seeder {
     /// Up to three nodes to name in a Busy or Map: the last that finished, then some that have the chunk.
     [[nodiscard]] std::vector<NodeId> others_with(const Digest& digest, ChunkIndex chunk,
                                                   const NodeId& asker);
+    /// Neighbours that download it, and were heard of in the last minute.
+    [[nodiscard]] std::size_t downloaders(Instant now, const Digest& digest) const;
     [[nodiscard]] std::optional<std::uint64_t> size_of(const Digest& digest) const;
     /// It comes from a registry, and neighbours of its download may be offered what has come.
     [[nodiscard]] bool leads(const Digest& digest) const;

@@ -19,6 +19,8 @@ class Standstill {
     /// It was turned away: the next peer may be asked at once.
     void on_refused() { asked_ = {}; }
 
+    /// How long no byte has come.
+    [[nodiscard]] Duration stood(Instant now) const { return now - moved_; }
     /// When a chunk that was last asked for at `sent` may be asked for again. The other two are of Patience.
     [[nodiscard]] Instant due(Instant sent, Duration silent_after, Duration usual_wait) const {
         const Duration each = std::max(silent_after / 4, usual_wait * 5 / 4);

@@ -221,6 +221,11 @@ std::size_t Swarm::known() const {
         candidates_, [](const auto& entry) { return !entry.second.banned; }));
 }
 
+std::size_t Swarm::downloaders() const {
+    const auto downloads = [](const auto& entry) { return entry.second.answered && !entry.second.complete; };
+    return static_cast<std::size_t>(std::ranges::count_if(neighbours_, downloads));
+}
+
 std::size_t Swarm::far_count() const {
     return static_cast<std::size_t>(std::ranges::count_if(
         neighbours_, [](const auto& entry) { return entry.second.far; }));

@@ -85,6 +85,8 @@ class Swarm {
     [[nodiscard]] std::size_t known() const;
     /// Grows with each node that is heard of.
     [[nodiscard]] std::size_t heard_of() const { return candidates_.size(); }
+    /// Neighbours that have said that they lack chunks.
+    [[nodiscard]] std::size_t downloaders() const;
     /// Neighbours in other zones.
     [[nodiscard]] std::size_t far_count() const;
     /// Nodes of the own zone that are not known to have the whole blob, or to have stopped.

@@ -9,6 +9,8 @@ void Transfer::Impl::on_get_chunk(Instant now, const NodeId& from, const wire::G
     const bool here = download == nullptr ? whole_size(m.digest) == m.size
                                           : download->size() == m.size && in_grid && download->has(m.chunk);
     if (in_grid && here) {
+        context.send_window.on_asked(now, download != nullptr ? download->swarm().downloaders()
+                                                              : seeder.downloaders(now, m.digest));
         const Seeder::Asked asked = seeder.on_asked(now, from, m.digest, m.chunk, m.urgent);
         const std::vector<NodeId> others = download != nullptr ? download->others_with(m.chunk, from)
                                                                : seeder.others_with(m.digest, m.chunk, from);

@@ -73,9 +73,10 @@ void Uploader::start(Instant now, std::vector<Serve>::iterator next, Outbox& out
     serve.active = true;
     serve.started = now;
     const ChunkGrid grid(serve.ask.size);
+    serve.window = context_.near(serve.to) ? context_.send_window.bytes(now, grid.chunk_size()) : 0;
     out.push_back(ServeChunk{serve.to, serve.ask.request, serve.ask.digest, serve.ask.size, serve.ask.chunk,
-                             grid.offset_of(serve.ask.chunk), grid.size_of(serve.ask.chunk),
-                             serve.ask.urgent});
+                             grid.offset_of(serve.ask.chunk), grid.size_of(serve.ask.chunk), serve.ask.urgent,
+                             serve.window});
 }
 
 std::vector<Uploader::Serve>::iterator Uploader::next_in_turn(Instant now) {
@@ -117,6 +118,8 @@ std::optional<Uploader::Served> Uploader::on_served(Instant now, const NodeId& t
     const Duration took = now - it->started;
     // What stood still until it was given up is not usual, or the next ones would stand still for as long.
     if (ok) usual_ = usual_.count() == 0 ? took : usual_ + (took - usual_) / 8;
+    if (ok) context_.send_window.on_served(now, served.bytes);
+    if (ok && it->window != 0) context_.send_window.on_served_by_window(served.bytes, took);
     serves_.erase(it);
     start_waiting(now, out);
     return served;

@@ -43,6 +43,7 @@ class Uploader {
         bool active = false;
         bool offered = false;
         Instant started;
+        std::uint32_t window = 0;  // bytes (send_window.h)
     };
     [[nodiscard]] std::size_t slots_in_use(Instant now) const;
     [[nodiscard]] bool may_start(std::size_t in_use, const Serve& serve) const;

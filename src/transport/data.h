@@ -61,6 +61,7 @@ struct ServeOrder {
     std::uint64_t file_offset = 0;
     std::uint64_t length = 0;  // the whole chunk, at most kChunkSizeMax
     bool urgent = false;
+    std::uint32_t window = 0;  // bytes that should be on their way at a time; 0: any. For TCP alone
 };
 
 enum class FetchEnd : std::uint8_t {

@@ -2,7 +2,7 @@
 unsent_lib = static_library('fr_uv_unsent', 'unsent.cc', include_directories: inc, implicit_include_directories: false)
 uv_lib = static_library(
   'fr_uv',
-  'bell.cc', 'listener.cc', 'loop.cc', 'loop_thread.cc', 'poll.cc', 'resolve.cc', 'signal.cc',
+  'bell.cc', 'listener.cc', 'loop.cc', 'loop_thread.cc', 'narrow.cc', 'poll.cc', 'resolve.cc', 'signal.cc',
   'socket.cc', 'timer.cc',
   include_directories: inc,
   # src/uv/poll.h and signal.h must not stand in for the system's own.

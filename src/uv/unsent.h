@@ -3,7 +3,15 @@
 
 #include <cstdint>
 
+#include "base/instant.h"
+
 namespace fastreg::uv {
+
+/// What the kernel knows of the way to the other end of a stream.
+struct Path {
+    std::uint32_t segment = 0;  // bytes; 0: nothing is known
+    Duration least_round_trip{};
+};
 
 /// Without it the kernel takes megabytes at once, and a chunk counts as served long before it leaves: a node then takes
 /// on requests that another one would have answered sooner. 16 nodes took 1.2 times as long as they may when a whole
@@ -12,7 +20,7 @@ class UnsentLimit {
   public:
     /// Sets TCP_NOTSENT_LOWAT after the speed that the kernel measured last, from 32 KiB to 4 MiB. Call before each
     /// chunk; it costs a system call, and a second one when the speed has doubled or halved. Failures only cost time.
-    void follow(int fd);
+    Path follow(int fd);
 
   private:
     std::uint64_t limit_ = 0;  // bytes; 0: not set yet

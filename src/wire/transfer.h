@@ -52,7 +52,7 @@ struct GetChunk {
     Digest digest;
     std::uint64_t size = 0;
     ChunkIndex chunk = 0;
-    bool urgent = false;  // a reader waits for it
+    bool urgent = false;  // a reader waits for it, or its node stands still
     bool operator==(const GetChunk&) const = default;
 };
 

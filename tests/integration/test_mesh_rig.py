@@ -4,6 +4,7 @@ import glob
 import os
 import re
 import signal
+import socket
 import subprocess
 import sys
 
@@ -15,6 +16,7 @@ from harness import PATIENCE, check, equal, run_cases, until  # noqa: E402
 RIG = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../tools/mesh-rig")
 NODES = 3
 PR_SET_PDEATHSIG = 1
+SO_BUF_LOCK = 72
 
 
 def as_from_a_terminal():
@@ -87,6 +89,23 @@ def test_the_profile_accounts_for_the_time_of_each_node():
     equal(len(idle), 3, said)
     check(0.9 < (1 + more) * bound / (6 * 8 * 1.048576 / 20) < 1.5, f"its bytes are about the blob's: {said}")
     check(p50 * 2 / 3 <= 1 + more + sum(idle) <= last + 0.01, f"the parts are the nodes' mean time: {said}")
+
+
+def test_on_slow_links_a_source_sends_to_a_crowd_by_a_window():
+    """It filled its uplink's queue: answers waited in it, and chunks that found no room waited for 200 ms."""
+    rig = in_the_middle_of_a_fan_out()
+    source = os.path.basename(next(name for name in namespaces(rig) if name.endswith("-h0")))
+    with socket.socket() as probe:
+        try:
+            expected = probe.getsockopt(socket.SOL_SOCKET, SO_BUF_LOCK) == 0
+        except OSError:  # before Linux 5.15
+            expected = False
+
+    def narrow():
+        return ",tb18500," in subprocess.check_output(["ss", "-N", source, "-tm"], text=True)
+    until(lambda: narrow() == expected, f"a narrow send buffer at the source: {expected}", 10)
+    said = rig.communicate(timeout=120 * PATIENCE)[0]
+    equal(rig.returncode, 0, said)
 
 
 def test_a_stall_is_told_apart_from_the_part_of_it_in_which_another_node_was_ahead():

@@ -41,6 +41,7 @@ struct Serve {
     std::uint64_t offset = 0;
     std::uint64_t length = 0;
     bool urgent = false;
+    std::uint32_t window = 0;  // see transfer::ServeChunk
 };
 
 class Net {

@@ -14,6 +14,7 @@
 #include "base/pacer.h"
 #include "transport/data.h"
 #include "transport/tcp/serving.h"
+#include "transport/tcp/write_size.h"
 #include "uv/poll.h"
 #include "uv/socket.h"
 #include "uv/unsent.h"
@@ -48,6 +49,7 @@ class ConnOwner {
     virtual void give_back_leave(std::uint64_t bytes) = 0;
     /// Shared by all connections of the thread; used within one call only.
     [[nodiscard]] virtual std::span<std::byte> scratch() = 0;
+    [[nodiscard]] virtual WriteSize& write_size() = 0;
 };
 
 class Conn final : public uv::PollHandler {
@@ -145,6 +147,8 @@ class Conn final : public uv::PollHandler {
     [[nodiscard]] bool send_piece(std::uint64_t& budget);
     void end_piece();
     [[nodiscard]] bool next_output();
+    /// Before each piece.
+    void fit_socket_to(Serving& serving);
     void end_serve(const Serving& serving, bool ok);
     void refuse_serve(std::unique_ptr<Serving> serving);
     void drop_serve(std::unique_ptr<Serving> serving);
@@ -159,6 +163,7 @@ class Conn final : public uv::PollHandler {
     uv::Fd fd_;
     uv::Poll poll_;
     uv::UnsentLimit unsent_;
+    uv::NarrowBuffer narrow_;
     const bool dialled_;
     const std::optional<Mac> key_;
     const std::size_t requests_in_max_;
@@ -189,6 +194,7 @@ class Conn final : public uv::PollHandler {
     std::uint64_t serials_ = 0;
     std::unique_ptr<Serving> current_;  // its piece is being sent
     std::uint64_t piece_left_ = 0;
+    std::uint64_t write_max_ = UINT64_MAX;  // bytes at a time
 };
 
 }  // namespace fastreg::transport::tcp

@@ -107,7 +107,7 @@ bool Conn::send_piece(std::uint64_t& budget) {
         want_write_ = true;
         return false;
     }
-    const std::uint64_t most = owner_.ask_leave(*this, std::min(piece_left_, budget));
+    const std::uint64_t most = owner_.ask_leave(*this, std::min({piece_left_, budget, write_max_}));
     if (most == 0) return false;
     const ServeOrder& order = current_->order;
     auto at = static_cast<off_t>(order.file_offset + current_->sent);
@@ -127,7 +127,12 @@ bool Conn::send_piece(std::uint64_t& budget) {
     current_->sent += count;
     piece_left_ -= count;
     budget -= count;
-    if (piece_left_ == 0) end_piece();
+    if (piece_left_ == 0) {
+        end_piece();
+    } else if (count == write_max_) {
+        want_write_ = true;  // the window is full
+        return false;
+    }
     return true;
 }
 
@@ -169,7 +174,7 @@ bool Conn::next_output() {
             owner_.warm_up(*this, waiting.serial, waiting.order);
             continue;
         }
-        if (serving->sent == 0) unsent_.follow(fd_.get());
+        fit_socket_to(*serving);
         out_ = wire::encode(wire::Data{.request = order.request,
                                        .offset = static_cast<std::uint32_t>(serving->sent),
                                        .length = static_cast<std::uint32_t>(length),
@@ -179,6 +184,13 @@ bool Conn::next_output() {
         return true;
     }
     return false;
+}
+
+void Conn::fit_socket_to(Serving& serving) {
+    if (serving.sent == 0) {
+        serving.write_size = owner_.write_size().of(loop_.now(), serving.order.window, unsent_.follow(fd_.get()));
+    }
+    write_max_ = narrow_.set(fd_.get(), serving.write_size.has_value()) ? *serving.write_size : UINT64_MAX;
 }
 
 /// Its file cannot be read.

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <deque>
 #include <memory>
+#include <optional>
 
 #include "transport/data.h"
 
@@ -14,6 +15,7 @@ struct Serving {
     ServeOrder order;
     std::uint64_t serial = 0;  // never used twice on one connection
     std::uint64_t sent = 0;
+    std::optional<std::uint64_t> write_size;  // bytes at a time (write_size.h)
     bool warming = false;    // a worker reads it into the page cache
     bool warm = false;       // a worker has
     bool cancelled = false;

@@ -91,6 +91,7 @@ class Shard final : public ConnOwner {
     std::uint64_t ask_leave(Conn& conn, std::uint64_t wanted) override;
     void give_back_leave(std::uint64_t bytes) override;
     std::span<std::byte> scratch() override { return scratch_; }
+    WriteSize& write_size() override { return write_size_; }
 
   private:
     struct Peer {
@@ -131,6 +132,7 @@ class Shard final : public ConnOwner {
     Instant next_sweep_;
     RefusalLog refusals_;
     std::vector<std::byte> scratch_;
+    WriteSize write_size_;
     uv::Timer tick_;
     std::vector<std::uint64_t> waiting_;  // connections that may not send now, in the order they began to wait
     std::uint64_t turn_of_ = 0;  // one of them that may send now, once; 0: none

@@ -1,0 +1,40 @@
+// How many bytes of a chunk may be on their way at a time. TCP fills whatever queue a link has; on a slow uplink that
+// several nodes take from, each request, Have and Busy then waits behind it, and a chunk that finds no room in it waits
+// for 200 ms and more. A window keeps that queue short. A node that has once sent at 90 Mbit/s uses none. The figures
+// are in docs/decisions/0042. Of all blobs together. A value.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+#include "base/instant.h"
+
+namespace fastreg::transfer {
+
+class SendWindow {
+  public:
+    /// A chunk was asked for, of a blob that so many neighbours download.
+    void on_asked(Instant now, std::size_t downloaders);
+    /// A registry sends to this node. Acknowledgements queue behind that, and a window would leave the uplink idle.
+    void on_registry_bytes(Instant now);
+    /// The socket has taken the last of a chunk's `bytes`.
+    void on_served(Instant now, std::uint64_t bytes);
+    /// The same, besides, of one that had a window: then the time is that of the link, not of a buffer.
+    void on_served_by_window(std::uint64_t bytes, Duration took);
+
+    /// For a chunk of `length` bytes that begins now; 0: no limit.
+    [[nodiscard]] std::uint32_t bytes(Instant now, std::uint64_t length) const;
+
+    static constexpr std::uint32_t kLeast = 18'500;  // two jumbo frames, which are acknowledged at once
+
+  private:
+    std::uint64_t window_ = kLeast;  // it only grows: a link is as fast as it ever was
+    std::uint64_t stretch_ = 0;      // bytes served without a pause
+    Instant stretch_since_{};
+    Instant served_at_{};
+    unsigned quick_ = 0;  // chunks in a row
+    Instant crowd_until_{};
+    Instant registry_until_{};
+};
+
+}  // namespace fastreg::transfer

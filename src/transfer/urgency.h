@@ -1,0 +1,35 @@
+// Which requests are called urgent. Senders keep half of their slots for those, so the word must not be given to all
+// at once (docs/decisions/0042). The rules are in docs/PROTOCOL.md, "Transfer". A value.
+#pragma once
+
+#include <cstddef>
+
+#include "base/ids.h"
+#include "base/instant.h"
+
+namespace fastreg::transfer {
+
+struct Urgency {
+    bool awaited = false;         // a reader waits for the chunk
+    bool source_offers = false;   // the node that is asked: each chunk once
+    ChunkIndex chunks = 0;        // of the blob
+    std::size_t downloaders = 0;  // among the neighbours
+    Duration age{};               // of the download
+    Duration tau{};               // see Pacing; zero until a chunk has come from a peer
+    Duration stood{};             // without a byte of any chunk, and none of this blob is half way
+
+    [[nodiscard]] bool is_urgent() const {
+        if (source_offers) return awaited;
+        // Where chunks take so long, a few refusals in a row are half a second.
+        if (tau.count() > 0) return awaited || (tau >= kStands && stood >= kStands);
+        // In a crowd every reader waits for the first chunk, and eight at a time would each get it late.
+        return awaited && (chunks < kLarge || downloaders < kCrowd || age >= kBeginsWithin);
+    }
+
+    static constexpr Duration kStands = 50ms;
+    static constexpr Duration kBeginsWithin = 1s;
+    static constexpr ChunkIndex kLarge = 8;
+    static constexpr std::size_t kCrowd = 3;
+};
+
+}  // namespace fastreg::transfer
