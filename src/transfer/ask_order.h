@@ -12,7 +12,7 @@ enum class Ask {
     passing,   // the next one of a blob that is not kept
     offered,   // by a first source, to this node alone
     deciding,  // between two chains
-    window,    // what a reader is about to need
+    reader,    // what a reader is about to need
     rarest,    // or the first, while no neighbour downloads
     endgame,   // a second copy of one of the last
     spare,     // of the node that fetches from a registry (fetcher_choice.h)
@@ -30,9 +30,9 @@ struct AskOrder {
     }
 
   private:
-    // An offer before the window: all nodes wait for that chunk, and one reader for the other. The fetcher last:
+    // An offer before a reader: all nodes wait for that chunk, and one reader for the other. The fetcher last:
     // anybody can say that it is one, and two could turn a request away by turns.
-    static constexpr std::array kUsual{Ask::trial, Ask::offered, Ask::deciding, Ask::window, Ask::rarest, Ask::spare};
+    static constexpr std::array kUsual{Ask::trial, Ask::offered, Ask::deciding, Ask::reader, Ask::rarest, Ask::spare};
     // With no chunk open, looking at the offers only drops them.
     static constexpr std::array kEnd{Ask::trial, Ask::offered, Ask::endgame, Ask::spare};
     static constexpr std::array kPassing{Ask::trial, Ask::passing};

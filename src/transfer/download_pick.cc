@@ -87,7 +87,7 @@ bool Download::request_one(Instant now, Outbox& out) {
             case Ask::passing: return ask_passing(now, peers(), out);
             case Ask::offered: return take_offer(now, out);
             case Ask::deciding: return ask_deciding(now, peers(), out);
-            case Ask::window: return ask_window(now, peers(), out);
+            case Ask::reader: return ask_window(now, peers(), out);
             case Ask::rarest: return !peers().empty() && ask_next(now, peers(), out);
             case Ask::endgame: return ask_endgame(now, peers(), out);
             case Ask::spare: return ask_fetcher(now, out);

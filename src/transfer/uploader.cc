@@ -42,7 +42,7 @@ std::size_t Uploader::slots_in_use(Instant now) const {
 bool Uploader::may_start(std::size_t in_use, const Serve& serve) const {
     if (in_use >= context_.options.upload_slots_max) return false;
     if (in_use < context_.options.upload_slots) return true;
-    // A reader's next chunk, an offer, or the first of a node that would wait behind one other node's queue.
+    // An urgent chunk (urgency.h), an offer, or the first of a node that would wait behind one other node's queue.
     if (serve.ask.urgent || serve.offered) return true;
     const bool has_slot = std::ranges::any_of(
         serves_, [&](const Serve& s) { return s.active && s.to == serve.to; });
@@ -117,9 +117,11 @@ std::optional<Uploader::Served> Uploader::on_served(Instant now, const NodeId& t
     const Served served{it->ask.digest, it->ask.chunk, ChunkGrid(it->ask.size).size_of(it->ask.chunk)};
     const Duration took = now - it->started;
     // What stood still until it was given up is not usual, or the next ones would stand still for as long.
-    if (ok) usual_ = usual_.count() == 0 ? took : usual_ + (took - usual_) / 8;
-    if (ok) context_.send_window.on_served(now, served.bytes);
-    if (ok && it->window != 0) context_.send_window.on_served_by_window(served.bytes, took);
+    if (ok) {
+        usual_ = usual_.count() == 0 ? took : usual_ + (took - usual_) / 8;
+        context_.send_window.on_served(now, served.bytes);
+        if (it->window != 0) context_.send_window.on_served_by_window(served.bytes, took);
+    }
     serves_.erase(it);
     start_waiting(now, out);
     return served;
