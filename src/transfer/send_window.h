@@ -1,7 +1,7 @@
 // How many bytes of a chunk may be on their way at a time. TCP fills whatever queue a link has; on a slow uplink that
 // several nodes take from, each request, Have and Busy then waits behind it, and a chunk that finds no room in it waits
-// for 200 ms and more. A window keeps that queue short. A node that has once sent at 90 Mbit/s uses none. The figures
-// are in docs/decisions/0042. Of all blobs together. A value.
+// for 200 ms and more. A window keeps that queue short. A node that has once sent or received at 34 Mbit/s uses none.
+// The figures are in docs/decisions/0042. Of all blobs together. A value.
 #pragma once
 
 #include <cstddef>
@@ -21,17 +21,27 @@ class SendWindow {
     void on_served(Instant now, std::uint64_t bytes);
     /// The same, besides, of one that had a window: then the time is that of the link, not of a buffer.
     void on_served_by_window(std::uint64_t bytes, Duration took);
+    /// A chunk has come from a peer. A window yields to senders without one: what a node sends hides a fast link.
+    void on_received(Instant now, std::uint64_t bytes);
 
     /// For a chunk of `length` bytes that begins now; 0: no limit.
     [[nodiscard]] std::uint32_t bytes(Instant now, std::uint64_t length) const;
 
-    static constexpr std::uint32_t kLeast = 18'500;  // two jumbo frames, which are acknowledged at once
+    static constexpr std::uint32_t kBytes = 18'500;  // two jumbo frames, which are acknowledged at once
 
   private:
-    std::uint64_t window_ = kLeast;  // it only grows: a link is as fast as it ever was
-    std::uint64_t stretch_ = 0;      // bytes served without a pause
-    Instant stretch_since_{};
-    Instant served_at_{};
+    /// Chunks that went one way without a pause.
+    struct Stretch {
+        std::uint64_t bytes = 0;
+        Instant since{};
+        Instant last{};
+    };
+
+    void measure(Stretch& stretch, Instant now, std::uint64_t bytes);
+
+    bool fast_ = false;  // for good: a link is as fast as it ever was
+    Stretch served_;
+    Stretch received_;
     unsigned quick_ = 0;  // chunks in a row
     Instant crowd_until_{};
     Instant registry_until_{};

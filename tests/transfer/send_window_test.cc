@@ -25,20 +25,34 @@ TEST_CASE("there is a window in a crowd alone, for small chunks, and not beside 
     Sender sender;
     sender.window.on_asked(sender.now, 2);
     CHECK(sender.window.bytes(sender.now, kChunkSizeMin) == 0);
-    CHECK(sender.in_a_crowd() == SendWindow::kLeast);
+    CHECK(sender.in_a_crowd() == SendWindow::kBytes);
     CHECK(sender.window.bytes(sender.now, 4 * kChunkSizeMin) == 0);
     CHECK(sender.window.bytes(sender.now + 1s, kChunkSizeMin) == 0);
     sender.window.on_registry_bytes(sender.now);
     CHECK(sender.in_a_crowd() == 0);
 }
 
-TEST_CASE("the window is six milliseconds of the best speed so far, and from 90 Mbit/s on there is none") {
+TEST_CASE("a node that has once sent at 34 Mbit/s has no window") {
     Sender sender;
-    sender.serves(40, 20ms);
-    CHECK(sender.in_a_crowd() == kChunkSizeMin * 6 / 20);
+    sender.serves(100, 32ms);
+    CHECK(sender.in_a_crowd() == SendWindow::kBytes);
+    sender.serves(64, 30ms);
+    CHECK(sender.in_a_crowd() == 0);
     sender.serves(100, 200ms);
-    CHECK(sender.in_a_crowd() == kChunkSizeMin * 6 / 20);
-    sender.serves(64, 11ms);
+    CHECK(sender.in_a_crowd() == 0);
+}
+
+TEST_CASE("a node that others crowd out does not keep its window: what it receives counts, too") {
+    Sender sender;
+    const auto relays = [&](Duration each, int one_in) {
+        for (int i = 0; i < 64; ++i) {
+            sender.window.on_received(sender.now = sender.now + each, kChunkSizeMin);
+            if (i % one_in == 0) sender.window.on_served(sender.now, kChunkSizeMin);
+        }
+    };
+    relays(40ms, 1);
+    CHECK(sender.in_a_crowd() == SendWindow::kBytes);  // the two ways are not added up
+    relays(20ms, 4);
     CHECK(sender.in_a_crowd() == 0);
 }
 
@@ -46,7 +60,7 @@ TEST_CASE("chunks that end together are no fast link") {
     Sender sender;
     SUBCASE("sockets take them at once") { sender.serves(8, 0ms); }
     SUBCASE("large ones have shared the link") { sender.serves(8, 1ms, kChunkSizeMax); }
-    CHECK(sender.in_a_crowd() == SendWindow::kLeast);
+    CHECK(sender.in_a_crowd() == SendWindow::kBytes);
 }
 
 TEST_CASE("a fast link that is seldom used loses its window after sixteen quick chunks in a row") {
@@ -65,8 +79,24 @@ TEST_CASE("a holder sends by a window from its third downloader on") {
         rig.core.on_message(rig.now, node(n), wire::Interest{rig.digest}, rig.out);
         rig.core.on_message(rig.now, node(n), wire::GetChunk{n, rig.digest, rig.grid.blob_size(), n}, rig.out);
         REQUIRE(rig.all<ServeChunk>().size() == n);
-        CHECK(rig.all<ServeChunk>().back().window == (n < 3 ? 0 : SendWindow::kLeast));
+        CHECK(rig.all<ServeChunk>().back().window == (n < 3 ? 0 : SendWindow::kBytes));
     }
+}
+
+TEST_CASE("a node that took a blob at 100 Mbit/s serves a crowd without a window") {
+    CoreRig rig(64);
+    rig.start();
+    rig.source(9);
+    for (std::size_t i = 0; i < rig.all<FetchChunk>().size(); ++i) {
+        rig.wait(10ms);
+        rig.arrive(rig.all<FetchChunk>()[i]);
+    }
+    const Digest other;
+    rig.store.size = 4 * kChunkSizeMin;
+    for (unsigned n = 1; n <= 3; ++n) rig.core.on_message(rig.now, node(n), wire::Interest{other}, rig.out);
+    rig.core.on_message(rig.now, node(3), wire::GetChunk{1, other, *rig.store.size, 0}, rig.out);
+    REQUIRE(rig.all<ServeChunk>().size() == 1);
+    CHECK(rig.all<ServeChunk>().back().window == 0);
 }
 
 }  // namespace fastreg::transfer
