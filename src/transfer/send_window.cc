@@ -32,11 +32,11 @@ void SendWindow::measure(Stretch& stretch, Instant now, std::uint64_t bytes) {
     stretch.last = now;
     if (!after_pause) {
         stretch.bytes += bytes;
-        if (stretch.bytes < kStretch * std::max<std::uint64_t>(bytes, kChunkSizeMin)) return;
+        stretch.largest = std::max(stretch.largest, bytes);
+        if (stretch.bytes < kStretch * std::max<std::uint64_t>(stretch.largest, kChunkSizeMin)) return;
         if (static_cast<double>(stretch.bytes) >= kFast * seconds_of(now - stretch.since)) fast_ = true;
     }
-    stretch.bytes = 0;
-    stretch.since = now;
+    stretch = {.since = now, .last = now};
 }
 
 /// A fast link that is seldom busy for a whole stretch shows itself so.

@@ -33,6 +33,7 @@ class SendWindow {
     /// Chunks that went one way without a pause.
     struct Stretch {
         std::uint64_t bytes = 0;
+        std::uint64_t largest = 0;  // bytes of one, which may have been on its way long before `since`
         Instant since{};
         Instant last{};
     };

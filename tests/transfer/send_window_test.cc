@@ -59,6 +59,11 @@ TEST_CASE("a node that others crowd out does not keep its window: what it receiv
 TEST_CASE("chunks that end together are no fast link") {
     Sender sender;
     SUBCASE("sockets take them at once") { sender.serves(8, 0ms); }
+    SUBCASE("a small one ends behind a large one") {
+        sender.serves(1, 0ms);
+        sender.serves(1, 500ms, kChunkSizeMax);
+        sender.serves(1, 1ms);
+    }
     SUBCASE("large ones have shared the link") { sender.serves(8, 1ms, kChunkSizeMax); }
     CHECK(sender.in_a_crowd() == SendWindow::kBytes);
 }

@@ -29,7 +29,7 @@ class WriteSize {
     }
 
   private:
-    static constexpr Duration kDoubles = 5ms;  // so that one window fills any path at the speed it was made for
+    static constexpr Duration kDoubles = 5ms;  // so that one window fills any path at 30 Mbit/s
     static constexpr Duration kNearestFor = 1s;
     static constexpr std::uint64_t kMost = 64U << 10U;  // a narrow socket takes no more at a time
 
