@@ -120,26 +120,45 @@ def test_a_stall_is_told_apart_from_the_part_of_it_in_which_another_node_was_ahe
     equal(seen.behind, {"a": 0, "b": 2}, "while the other was ahead")
 
 
-def test_liars_among_many_blobs_are_named_and_all_others_finish():
-    """The rig asks `fastreg peers` and the metrics, compares every byte, and fails if an honest node is blamed."""
-    rig = start("--nodes", "8", "--rate", "25", "--blobs", "12", "--size", "2", "--fault", "liars")
+def survived(fault, *words):
+    """The rig compares every byte of those that live. It fails on a fault without effect, or an honest node blamed."""
+    rig = start("--fault", fault, *words)
     said = rig.communicate(timeout=180 * PATIENCE)[0]
     equal(rig.returncode, 0, said)
+    return said
+
+
+def test_the_others_finish_when_a_quarter_is_killed_stopped_or_cut_off():
+    for fault in ("kill", "stop", "cut"):
+        said = survived(fault, "--nodes", "8", "--rate", "30", "--size", "8")
+        check(f"{fault} 2;" in said, said)
+
+
+def test_the_others_finish_when_one_node_is_slow_or_its_disk_is_full():
+    for fault, words in (("slow", ("--rate", "40", "--size", "10")), ("full", ("--rate", "200", "--size", "48"))):
+        said = survived(fault, *words)
+        check(re.search(rf"{fault} \d;", said), said)
+
+
+def test_another_node_goes_on_at_the_registry_when_the_fetcher_is_killed():
+    said = survived("fetcher", "--nodes", "4", "--rate", "30", "--size", "12", "--registry", "--at", "0.5")
+    check(int(re.search(r"(\d+) GET", said)[1]) >= 2, f"a successor has asked: {said}")
+
+
+def test_liars_among_many_blobs_are_named_and_all_others_finish():
+    """The rig asks `fastreg peers` and the metrics."""
+    said = survived("liars", "--nodes", "8", "--rate", "25", "--blobs", "12", "--size", "2")
     check(re.search("named: forge, mute, trickle(,|; not asked:) withhold", said), said)
 
 
 def test_a_forger_is_the_only_one_that_has_a_blob_of_a_registry():
     """All went on behind the forged chunks, took the registry for the liar, and never got the blob."""
-    rig = start("--nodes", "6", "--rate", "50", "--size", "8", "--registry", "--fault", "forge")
-    said = rig.communicate(timeout=180 * PATIENCE)[0]
-    equal(rig.returncode, 0, said)
+    said = survived("forge", "--nodes", "6", "--rate", "50", "--size", "8", "--registry")
     check("named: forge" in said, said)
 
 
 def test_a_node_that_gives_no_chunk_has_the_lease_of_a_blob():
-    rig = start("--nodes", "6", "--rate", "50", "--size", "8", "--registry", "--fault", "fetcher-mute")
-    said = rig.communicate(timeout=180 * PATIENCE)[0]
-    equal(rig.returncode, 0, said)
+    said = survived("fetcher-mute", "--nodes", "6", "--rate", "50", "--size", "8", "--registry")
     check("named: mute" in said, said)
 
 
