@@ -71,14 +71,18 @@ class Fault:
                     node.metric("fastreg_peer_silent_id") in silent)
         return any(map(tells, witnesses))
 
-    def mend(self):
-        """For a next round, which begins when every node knows of all others again, and nothing moves any more: what a
-        node was fetching it goes on to fetch without its client."""
+    def judge(self):
+        """Raises if the run has shown nothing, or an honest node was taken for a liar."""
         if not self.happened():
             raise RuntimeError(f"the fault {type(self).__name__.lower()} had no effect that the nodes tell of")
         # A forged chain is the one way to blame an honest node: its true chunks fail. No message names a third one.
         if honest := [node.label for node in self.living() if self.blamed(node)]:
             raise RuntimeError(f"honest nodes were named: {', '.join(honest)}")
+
+    def mend(self):
+        """For a next round, which begins when every node knows of all others again, and nothing moves any more: what a
+        node was fetching it goes on to fetch without its client."""
+        self.judge()
         self.undo()
         for node in self.nodes.values():
             node.sees(len(self.nodes))
