@@ -2,7 +2,7 @@
 // tests/transfer/swarm_sim.h. Prints JSON for bench/spread: the seconds of every node, how many were done when, and how
 // many had which part of the blob.
 //
-//   spread NODES BYTES BYTES_PER_SECOND RTT_US SEED [CONDITION]     the speed of each link, each way
+//   spread NODES BYTES BYTES_PER_SECOND RTT_US SEED [CONDITION...]     the speed of each link, each way
 #include <unistd.h>
 
 #include <algorithm>
@@ -31,24 +31,20 @@ void print_list(const char* name, const std::vector<double>& values, const char*
 }
 
 /// bench/spread_faults has them in words.
-constexpr std::string_view kConditions[] = {"",     "slow",  "unequal", "deaths", "stops", "churn",
-                                            "full", "liars", "fetcher", "zones",  "thin"};
+constexpr std::string_view kConditions[] = {"slow", "unequal", "deaths",  "stops", "churn",
+                                            "full", "liars",   "fetcher", "zones", "thin"};
+using Conditions = std::set<std::string_view>;
 
-/// What is wrong with this node under a condition; `after`: some time between the start and the bound.
-Fault fault_of(std::string_view condition, std::size_t node, Instant start, Duration after) {
+/// What is wrong with this node under these conditions; `after`: some time between the start and the bound.
+Fault fault_of(const Conditions& conditions, std::size_t node, Instant start, Duration after) {
     Fault fault;
-    if (condition == "slow") {
-        if (node % 100 == 50) fault.uplink = 0.01;
-    } else if (condition == "unequal") {
-        fault.uplink = node % 2 == 0 ? 0.5 : 1.5;
-    } else if (condition == "deaths" || condition == "churn") {
-        if (node % 4 == 0) fault.dies = start + after;
-        if (node % 4 == 1 && condition == "churn") fault.late = after;
-    } else if (condition == "stops") {
-        if (node % 4 == 0) fault.stops = start + after;
-    } else if (condition == "full") {
-        if (node % 100 == 50) fault.disk_full = start + after;
-    } else if (condition == "liars") {
+    if (conditions.contains("unequal")) fault.uplink = node % 2 == 0 ? 0.5 : 1.5;
+    if (conditions.contains("slow") && node % 100 == 50) fault.uplink = 0.01;
+    if ((conditions.contains("deaths") || conditions.contains("churn")) && node % 4 == 0) fault.dies = start + after;
+    if (conditions.contains("churn") && node % 4 == 1) fault.late = after;
+    if (conditions.contains("stops") && node % 4 == 0) fault.stops = start + after;
+    if (conditions.contains("full") && node % 100 == 50) fault.disk_full = start + after;
+    if (conditions.contains("liars")) {
         if (node % 10 >= 7) fault.dies = start + after;
         fault.bad_chunks = node % 50 == 1;
         fault.forged_chain = node % 50 == 11;
@@ -62,9 +58,10 @@ Fault fault_of(std::string_view condition, std::size_t node, Instant start, Dura
 }  // namespace
 
 int main(int argc, char** argv) {
-    const std::string_view condition = argc == 7 ? argv[6] : "";
-    if (argc < 6 || argc > 7 || std::ranges::count(kConditions, condition) == 0) {
-        std::fprintf(stderr, "spread NODES BYTES BYTES_PER_SECOND RTT_US SEED [a condition of bench/spread_faults]\n");
+    const Conditions conditions(argv + std::min(argc, 6), argv + argc);
+    const auto known = [](std::string_view name) { return std::ranges::count(kConditions, name) != 0; };
+    if (argc < 6 || !std::ranges::all_of(conditions, known)) {
+        std::fprintf(stderr, "spread NODES BYTES BYTES_PER_SECOND RTT_US SEED [conditions of bench/spread_faults]\n");
         return 2;
     }
     SimOptions options;
@@ -82,17 +79,17 @@ int main(int argc, char** argv) {
     options.rack = kRack;
     options.rtt = std::chrono::microseconds(std::strtol(argv[4], nullptr, 10));
     options.seed = std::strtoul(argv[5], nullptr, 10);
-    if (condition == "fetcher") options.registry = 1;
-    if (condition == "zones" || condition == "thin") options.zones = 2;
-    options.zone_link = condition == "thin" ? 0.5 : 4;
+    if (conditions.contains("fetcher")) options.registry = 1;
+    if (conditions.contains("zones") || conditions.contains("thin")) options.zones = 2;
+    options.zone_link = conditions.contains("thin") ? 0.5 : 4;
     SwarmSim sim(options);
-    if (condition == "fetcher") sim.fault(0).dies = sim.now() + options.blob_time * 3 / 10;
+    if (conditions.contains("fetcher")) sim.fault(0).dies = sim.now() + options.blob_time * 3 / 10;
     Rng moments(options.seed);
     std::vector<std::size_t> counted;  // honest, with a whole uplink or half of one, and alive to the end
     std::set<NodeId> liars;
     for (std::size_t node = 1; node <= options.nodes; ++node) {
         const Duration after = options.blob_time * static_cast<std::int64_t>(moments.below(1000)) / 1000;
-        const Fault& fault = sim.fault(node) = fault_of(condition, node, sim.now(), after);
+        const Fault& fault = sim.fault(node) = fault_of(conditions, node, sim.now(), after);
         fault.forged_chain ? sim.make_complete(node) : sim.add_reader(node);
         if (fault.bad_chunks || fault.forged_chain || fault.silent || fault.trickles || fault.withholds_last) {
             liars.insert(sim.id(node));

@@ -252,9 +252,9 @@ class Swarm:
         return nodes
 
 
-def simulated(nodes, size, speed, seed, condition=""):
+def simulated(nodes, size, speed, seed, conditions=()):
     """What bench/spread.cc says of so many nodes with links of `speed` bytes a second."""
-    return rig.simulate("spread", nodes, size, int(speed), 500, seed, condition)
+    return rig.simulate("spread", nodes, size, int(speed), 500, seed, *conditions)
 
 
 def wanted_by_all(nodes, blobs):
