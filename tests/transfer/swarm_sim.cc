@@ -75,6 +75,7 @@ SwarmSim::SwarmSim(SimOptions options)
         const std::string zone = std::to_string(zone_of(n));
         node->core = std::make_unique<Transfer>(id(n), zone, options_.options, *node, rng_.fork());
         for (std::size_t other = 0; other <= options_.nodes && options_.zones > 1; ++other) {
+            if (zone_of(other) == zone_of(n)) continue;  // who is unknown is near: half the memory
             Member member;
             member.id = id(other);
             member.zone = std::to_string(zone_of(other));
@@ -230,6 +231,7 @@ void SwarmSim::fetch_from_registry(std::size_t n, ChunkIndex chunk) {
 }
 
 void SwarmSim::note_payload(Node& node) const {
+    if (node.result.completed) return;  // a slow peer's answer may still come
     if (node.moved != Instant::never()) node.result.stall = std::max(node.result.stall, now_ - node.moved);
     node.moved = now_;
 }
