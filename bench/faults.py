@@ -16,6 +16,10 @@ QUARANTINE = 25  # seconds: a little less than a liar is avoided for the first t
 NO_CHUNK = 200  # bytes of each packet: more than an acknowledgement or a message has, of which a stalled node gets many
 
 
+class NoEffect(RuntimeError):
+    """The run has shown nothing."""
+
+
 class Fault:
     """Passed to Swarm.pull_everywhere as `fault`; strikes `after` seconds from the start of it."""
 
@@ -74,7 +78,7 @@ class Fault:
     def judge(self):
         """Raises if the run has shown nothing, or an honest node was taken for a liar."""
         if not self.happened():
-            raise RuntimeError(f"the fault {type(self).__name__.lower()} had no effect that the nodes tell of")
+            raise NoEffect(f"the fault {type(self).__name__.lower()} had no effect that the nodes tell of")
         # A forged chain is the one way to blame an honest node: its true chunks fail. No message names a third one.
         if honest := [node.label for node in self.living() if self.blamed(node)]:
             raise RuntimeError(f"honest nodes were named: {', '.join(honest)}")
@@ -122,7 +126,7 @@ class Fault:
             over = {number for number in living if clients[number - 1].over}
             self.stalls.look(time.monotonic(), received(), {number: clients[number - 1].given for number in living}, over)
         if not struck:
-            raise RuntimeError("the fan-out was over before the fault; strike earlier")
+            raise NoEffect("the fan-out was over before the fault")
         self.retried = sum(clients[number - 1].retried for number in living)
         return self.lost
 
@@ -246,6 +250,12 @@ class Wrong(Fault):
     def chosen(self):
         return {1 + self.mesh.count // 2}
 
+    def prepare(self, work):
+        self.before = self.bad_chunks()
+
+    def bad_chunks(self):
+        return sum(node.metric("fastreg_chunk_hash_failures_total") for node in self.living())
+
     def strike(self):
         for number in self.lost:
             for path in glob.glob(os.path.join(self.nodes[number].dir, "partial", "sha256-*")):
@@ -255,7 +265,11 @@ class Wrong(Fault):
                         f.write(b"wrong")
 
     def happened(self):
-        return all(map(self.named, self.lost))
+        if all(map(self.named, self.lost)):
+            return True
+        if self.bad_chunks() > self.before:
+            raise RuntimeError("wrong chunks were sent, and their sender was not named")
+        return False  # all had the few chunks that it had by then
 
     def undo(self):
         for number in self.lost:

@@ -145,6 +145,13 @@ def test_another_node_goes_on_at_the_registry_when_the_fetcher_is_killed():
     check(int(re.search(r"(\d+) GET", said)[1]) >= 2, f"a successor has asked: {said}")
 
 
+def test_a_fault_that_comes_too_late_is_no_success():
+    rig = start("--rate", "100", "--size", "1", "--fault", "kill", "--at", "1000")
+    said = rig.communicate(timeout=60 * PATIENCE)[0]
+    equal(rig.returncode, 1, said)
+    check(said.endswith("over before the fault; try another --at, or a larger --size\n"), said)
+
+
 def test_liars_among_many_blobs_are_named_and_all_others_finish():
     """The rig asks `fastreg peers` and the metrics."""
     said = survived("liars", "--nodes", "8", "--rate", "25", "--blobs", "12", "--size", "2")
