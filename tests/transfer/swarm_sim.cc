@@ -9,6 +9,8 @@ namespace {
 constexpr unsigned kQuanta = 16;
 constexpr unsigned kWindow = 4;  // quanta, and what fills the way there and back: TCP opens its window so far
 constexpr ChunkIndex kPassingWindow = 16;
+constexpr std::size_t kNearMembersTold = 200;  // who is unknown is near, too: that halves the memory of 10,000
+constexpr std::size_t kWholeForSure = 8;       // of the 50 in a look-up, as directory/mesh.cc has it
 constexpr std::uint64_t kFrameHead = 16;   // bytes
 constexpr std::uint64_t kPacketHead = 66;  // Ethernet, IP, TCP with time stamps
 constexpr std::uint64_t kAcknowledged = 17'896;  // bytes: two packets on an MTU of 9,000
@@ -74,8 +76,9 @@ SwarmSim::SwarmSim(SimOptions options)
         node->have = ChunkMap(grid_.count(), node->complete);
         const std::string zone = std::to_string(zone_of(n));
         node->core = std::make_unique<Transfer>(id(n), zone, options_.options, *node, rng_.fork());
-        for (std::size_t other = 0; other <= options_.nodes && options_.zones > 1; ++other) {
-            if (zone_of(other) == zone_of(n)) continue;  // who is unknown is near: half the memory
+        const std::size_t members = options_.zones > 1 ? 1 + options_.nodes + options_.idle_members : 0;
+        for (std::size_t other = 0, near = 0; other < members; ++other) {
+            if (zone_of(other) == zone_of(n) && ++near > kNearMembersTold) continue;
             Member member;
             member.id = id(other);
             member.zone = std::to_string(zone_of(other));
@@ -276,12 +279,14 @@ std::vector<Holder> SwarmSim::holders_for(std::size_t n) {
     rng_.shuffle(others);
     const auto far = std::ranges::stable_partition(others, [&](std::size_t h) { return zone_of(h) == zone_of(n); });
     std::rotate(others.begin(), far.begin(), far.begin() + std::min<std::ptrdiff_t>(10, std::ssize(far)));  // for sure
-    std::vector<Holder> holders;
+    const auto whole = [&](std::size_t h) { return nodes_[h]->complete || nodes_[h]->fault.forged_chain; };
+    std::size_t for_sure = 0;
+    std::vector<Holder> holders, rest;
     for (const std::size_t h : others) {
-        holders.push_back({id(h), nodes_[h]->complete || nodes_[h]->fault.forged_chain});
+        (whole(h) && ++for_sure <= kWholeForSure ? holders : rest).push_back({id(h), whole(h)});
     }
-    std::ranges::stable_partition(holders, &Holder::complete);  // the directory tells of some for sure
-    if (holders.size() > 50) holders.resize(50);
+    rest.resize(std::min(rest.size(), 50 - holders.size()));
+    holders.insert(holders.end(), rest.begin(), rest.end());
     if (std::ranges::find(holders_, n) == holders_.end()) holders_.push_back(n);
     return holders;
 }

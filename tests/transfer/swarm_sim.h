@@ -43,6 +43,7 @@ struct SimOptions {
     /// times the line rate. Chunks queue there; messages do not, as under fair queueing.
     std::size_t zones = 1;
     double zone_link = 1;
+    std::size_t idle_members = 0;  // more of them in the zones, which have nothing to do with the blob
     Duration rtt_between_zones = 2ms;
 };
 
