@@ -29,6 +29,7 @@ struct Context {
     std::map<NodeId, Peer> peers{};  // ordered: the order reaches the actions
     NodeSet waited_for{};            // of the peers: something is outstanding there
     std::map<NodeId, std::string> zones{};
+    std::size_t near_members = 0;  // of these, in the own zone
     std::set<Digest> offering{};  // each chunk once: neighbours ask for what they are offered (seeder.h)
     RequestId last_request = 0;
     std::size_t downloads = 0;     // under way
@@ -56,6 +57,14 @@ struct Context {
     }
     [[nodiscard]] Duration silent_after() const { return patience.silent_after(options); }
     [[nodiscard]] Duration drop_after() const { return patience.drop_after(options); }
+    void set_zone(const NodeId& id, const std::string& its_zone) {
+        forget_zone(id);
+        zones[id] = its_zone;
+        if (its_zone == zone) ++near_members;
+    }
+    void forget_zone(const NodeId& id) {
+        if (const auto entry = zones.extract(id); entry && entry.mapped() == zone) --near_members;
+    }
     /// Unknown zones count as near: a cluster without zones is one zone.
     [[nodiscard]] bool near(const NodeId& id) const {
         const auto it = zones.find(id);

@@ -21,6 +21,7 @@
 #include "transfer/swarm.h"
 #include "transfer/transfer.h"
 #include "transfer/urgent_window.h"
+#include "transfer/zone_place.h"
 #include "transfer/zone_share.h"
 
 namespace fastreg::transfer {
@@ -181,10 +182,15 @@ class Download {
     [[nodiscard]] bool in_order() const;
 
     // download_zones.cc
+    [[nodiscard]] bool in_large_zone() const { return context_.near_members >= ZonePlace::kLargeZone; }
+    void take_place_in_zone(const std::vector<Holder>& holders);
     void share_with_zone(Instant now);
     /// What a chunk from the slowest neighbour in another zone took; zero before the first.
     [[nodiscard]] Duration crossing_time() const;
     void look_abroad(Instant now);
+    void note_late_chunks();
+    /// A neighbour in the own zone has it to give.
+    [[nodiscard]] bool is_near(ChunkIndex chunk) const;
     /// The first missing chunk has been in another zone since the last look, and one request at a time to there would
     /// have come further meanwhile.
     [[nodiscard]] bool faster_alone(Instant now, Duration crossing) const;
@@ -318,6 +324,7 @@ class Download {
 
     // While a neighbour is in another zone.
     ZoneShare zone_share_;
+    ZonePlace zone_place_;
     Instant divided_at_{};
     std::size_t divided_among_ = 0;  // holders heard of by then
     struct Look {
@@ -325,6 +332,7 @@ class Download {
         ChunkMap chunks;  // that those neighbours had
         ChunkIndex had = 0;
         ChunkIndex first_missing = 0;
+        ChunkIndex own_front = 0;  // the first of those chunks that was still to be fetched by this node
     };
     Look abroad_;
 

@@ -31,6 +31,7 @@ void Download::on_holders(Instant now, std::optional<std::uint64_t> size,
     next_lookup_ = now + lookup_wait_;
     lookup_wait_ = std::min(lookup_wait_ * 2, context_.options.lookup_max);
     for (const Holder& holder : holders) on_holder(holder);
+    take_place_in_zone(holders);
     if (size && !size_) {
         size_claims_.clear();
         set_size(now, *size, out);

@@ -1,6 +1,7 @@
 // What is asked of other zones: this node's share of the chunks, and more when those of the others do not come.
 #include <algorithm>
 
+#include "base/hash.h"
 #include "transfer/download.h"
 
 namespace fastreg::transfer {
@@ -10,18 +11,39 @@ constexpr Duration kDivideEvery = 250ms;  // and at once when another holder is 
 constexpr Duration kPatienceMin = 500ms;
 constexpr int kSpreadWithin = 8;  // tau: from the node that fetched a chunk to a neighbour of this one
 constexpr int kCrossWithin = 3;   // times what a chunk from there takes
+/// Times. Gateways are mostly neighbours of each other, and one that looks too soon has one chunk cross twice, not all.
+constexpr int kGatewaysSooner = 3;
 
 }  // namespace
+
+void Download::take_place_in_zone(const std::vector<Holder>& holders) {
+    const auto is_ahead = [&](const Holder& holder) { return !holder.complete && context_.near(holder.node); };
+    const auto ahead = static_cast<std::size_t>(std::ranges::count_if(holders, is_ahead));
+    zone_place_.on_ahead(ahead, xxh3_64(context_.self.bytes));
+}
 
 void Download::share_with_zone(Instant now) {
     if (!opened_ || window_ > 0 || swarm_.far_count() == 0) return;
     if (now < divided_at_ + kDivideEvery && swarm_.heard_of() == divided_among_) return;
     const Duration crossing = crossing_time();
-    if (now >= abroad_.at + std::max(kPatienceMin, pacing_.tau() * kSpreadWithin + crossing * kCrossWithin)) {
-        if (faster_alone(now, crossing)) zone_share_.widen();
+    const std::vector<NodeId> others = swarm_.near_downloaders(context_);
+    const bool gateway = in_large_zone() && zone_place_.lane(others.size());
+    const Duration usual = pacing_.tau() * kSpreadWithin + crossing * kCrossWithin;
+    if (now >= abroad_.at + std::max(kPatienceMin, gateway ? usual / kGatewaysSooner : usual)) {
+        if (!in_large_zone()) {
+            if (faster_alone(now, crossing)) zone_share_.widen();
+        } else if (gateway) {
+            note_late_chunks();
+        } else {
+            zone_place_.on_look(have_.set_count() == abroad_.had && abroad_.chunks.has(have_.first_missing()));
+        }
         look_abroad(now);
     }
-    zone_share_.divide(digest_, grid_.count(), context_.self, swarm_.near_downloaders(context_));
+    if (in_large_zone()) {
+        zone_share_.divide(grid_.count(), zone_place_.lane(others.size()), ZonePlace::lanes(others.size()));
+    } else {
+        zone_share_.divide(digest_, grid_.count(), context_.self, others);
+    }
     divided_at_ = now;
     divided_among_ = swarm_.heard_of();
 }
@@ -43,6 +65,22 @@ void Download::look_abroad(Instant now) {
             abroad_.chunks.set(i);
         }
     }
+    const auto to_fetch = [&](ChunkIndex i) { return abroad_.chunks.has(i) && zone_share_.has(i) && !have_.has(i); };
+    while (abroad_.own_front < grid_.count() && !to_fetch(abroad_.own_front)) ++abroad_.own_front;
+}
+
+/// All gateways fetch in order, over the same link: what this one has passed is not late for want of room there.
+void Download::note_late_chunks() {
+    for (ChunkIndex i = have_.first_missing(); i < abroad_.own_front; i = have_.first_missing(i + 1)) {
+        if (abroad_.chunks.has(i) && picker_.is_open(i) && !is_near(i)) zone_share_.on_late(i);
+    }
+}
+
+bool Download::is_near(ChunkIndex chunk) const {
+    return std::ranges::any_of(swarm_.all(), [&](const auto& entry) {
+        const Neighbour& neighbour = entry.second;
+        return !neighbour.far && !neighbour.offering && neighbour.has.has(chunk);
+    });
 }
 
 bool Download::faster_alone(Instant now, Duration crossing) const {
@@ -52,11 +90,7 @@ bool Download::faster_alone(Instant now, Duration crossing) const {
     const auto alone = crossing.count() == 0 ? 1 : (now - abroad_.at) / crossing;
     if (have_.set_count() < abroad_.had + alone) return true;
     // Much comes, but readers wait for the share of one that is gone.
-    if (first >= abroad_.first_missing + alone || !picker_.is_open(first)) return false;
-    return std::ranges::none_of(swarm_.all(), [&](const auto& entry) {
-        const Neighbour& neighbour = entry.second;
-        return !neighbour.far && !neighbour.offering && neighbour.has.has(first);
-    });
+    return first < abroad_.first_missing + alone && picker_.is_open(first) && !is_near(first);
 }
 
 /// Those that seem silent, too: they may wait at the link between the zones, and others would wait behind them.

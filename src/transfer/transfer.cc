@@ -26,11 +26,11 @@ void Transfer::on_member(Instant now, const Member& member, Outbox& out) {
     if (member.id == impl_->context.self) return;
     if (member.state == MemberState::dead || member.state == MemberState::left) {
         impl_->node_gone(now, member.id, out);
-        impl_->context.zones.erase(member.id);
+        impl_->context.forget_zone(member.id);
         if (member.state == MemberState::left) on_forgotten(member.id);
         return;
     }
-    impl_->context.zones[member.id] = member.zone;
+    impl_->context.set_zone(member.id, member.zone);
 }
 
 void Transfer::on_forgotten(const NodeId& id) {

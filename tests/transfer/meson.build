@@ -33,6 +33,7 @@ test('transfer', executable(
   'uploader_test.cc',
   'urgency_test.cc',
   'urgent_window_test.cc',
+  'zone_place_test.cc',
   'zone_share_test.cc',
   dependencies: [transfer_dep, simulation_dep],
 ), suite: 'unit')

@@ -110,3 +110,47 @@ TEST_CASE("a reader of a blob's end does not wait until the others of its zone g
     sim.run(sim.bound() / 5);
     CHECK(sim.have(1).first_missing(first) == sim.chunks());
 }
+
+TEST_CASE("a blob crosses once to a zone of more nodes than a download hears of" * doctest::test_suite("long")) {
+    // It crossed once for every hundred, and more as the link filled: 10,000 nodes came to a standstill.
+    SimOptions options = two_zones(399, 0.5);
+    options.chunks = 32;
+    options.blob_time = 800ms;
+    SwarmSim sim(options);
+    sim.run(60s);
+    MESSAGE("crossed " << sim.crossed() << " times, the last node at " << sim.ratios().max << " of its link's time");
+    CHECK(sim.ratios().unfinished == 0);
+    CHECK(sim.crossed() < 1.5);
+}
+
+TEST_CASE("a few nodes of large zones pull, and wait for none of the others") {
+    for (const std::size_t nodes : {1U, 3U, 11U, 39U}) {
+        SimOptions options = two_zones(nodes, 4);
+        options.idle_members = 400;
+        options.chunks = 128;
+        SwarmSim sim(options);
+        sim.run(60s);
+        MESSAGE(nodes << " nodes: crossed " << sim.crossed() << " times, the last at " << sim.ratios().max);
+        CHECK(sim.ratios().unfinished == 0);
+        CHECK(sim.crossed() < 1.5);
+        CHECK(sim.ratios().max < 1.5);
+    }
+}
+
+TEST_CASE("others fetch what the gateways of a large zone do not bring" * doctest::test_suite("long")) {
+    SimOptions options = two_zones(79, 4);
+    options.idle_members = 400;
+    options.chunks = 64;
+    SwarmSim sim(options);
+    std::size_t stopping = 0;  // of the 16, which are the first odd nodes
+    Duration within{};
+    SUBCASE("four of them stop") { stopping = 4, within = 2s; }
+    SUBCASE("all stop") { stopping = 16, within = 4s; }
+    for (std::size_t n = 33; n <= 79; ++n) sim.fault(n).late = 5ms;
+    for (std::size_t n = 1; n < 2 * stopping; n += 2) sim.fault(n).stops = sim.now() + 300ms;
+    sim.run(60s);
+    MESSAGE("crossed " << sim.crossed() << " times, the last node at " << sim.ratios().max << " of its link's time");
+    CHECK(sim.ratios().unfinished == 0);
+    CHECK(sim.ratios().max * seconds_of(sim.bound()) < seconds_of(sim.bound() + within));
+    CHECK(sim.crossed() < 2);
+}

@@ -40,3 +40,28 @@ TEST_CASE("a node that is alone in its zone fetches everything") {
     CHECK(fetchers_of_chunks(0, 0) == std::vector(kChunks, 20));
     CHECK(ZoneShare().has(7));
 }
+
+TEST_CASE("each chunk is in one lane, and in twice as many each time that it is late") {
+    std::vector<int> fetchers(kChunks);
+    for (std::size_t lane = 0; lane < 16; ++lane) {
+        ZoneShare share;
+        share.divide(kChunks, lane, 16);
+        share.on_late(7);
+        share.on_late(9);
+        share.on_late(9);
+        for (int i = 0; i < 300; ++i) share.on_late(11);
+        share.divide(kChunks, lane, 16);
+        for (ChunkIndex chunk = 0; chunk < kChunks; ++chunk) fetchers[chunk] += share.has(chunk) ? 1 : 0;
+    }
+    std::vector expected(kChunks, 1);
+    expected[7] = 2;
+    expected[9] = 4;
+    expected[11] = 16;
+    CHECK(fetchers == expected);
+}
+
+TEST_CASE("a node without a lane fetches nothing") {
+    ZoneShare share;
+    share.divide(kChunks, std::nullopt, 16);
+    for (ChunkIndex chunk = 0; chunk < kChunks; ++chunk) REQUIRE_FALSE(share.has(chunk));
+}
