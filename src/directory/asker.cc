@@ -21,8 +21,9 @@ void Asker::look_up(Instant now, LookupId id, const Digest& digest, Intent inten
         if (owner == mesh_.self) continue;
         (mesh_.table.reachable(owner) ? q.to_ask : q.silent).push_back(owner);
     }
-    mesh_.rng.shuffle(q.to_ask);
     const auto zone = mesh_.zone_of(mesh_.self);
+    // The downloaders of a zone stand in one line: their places in it say who fetches from other zones.
+    if (zone.empty() || intent != Intent::download) mesh_.rng.shuffle(q.to_ask);
     std::stable_partition(q.to_ask.begin(), q.to_ask.end(),
                           [&](const NodeId& n) { return mesh_.zone_of(n) == zone; });
     const auto it = open_.emplace(mesh_.new_request(), std::move(q)).first;

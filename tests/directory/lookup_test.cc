@@ -189,6 +189,21 @@ TEST_CASE("the nearest owner is asked first, and its word is enough") {
     CHECK(tried > 20);
 }
 
+TEST_CASE("each downloader of a zone is told of all that came before it") {
+    // Their number is its place among those that fetch from other zones. Each of three owners gave the same places.
+    Net net(11);
+    for (std::uint64_t n = 0; n < 20; ++n) net.start(n, "here");
+    net.run_for(3s);
+    net.have(0, blob(1), HolderKind::home);
+    net.run_for(200ms);
+    std::size_t ahead = 0;
+    for (std::uint64_t n = 1; n < 20; ++n) {
+        if (std::ranges::count(net.at(0).core->owners(blob(1)), node_id(n)) != 0) continue;
+        CHECK(net.look_up(n, blob(1), Intent::download).holders.size() == 1 + ahead++);
+    }
+    CHECK(ahead >= 16);
+}
+
 TEST_CASE("who asks for the copies of a popular blob is told of all of its homes") {
     // Two among sixty that pulled it: a home that is not named counts as lost, and another copy is made.
     Net net(9);
