@@ -182,7 +182,6 @@ class Download {
     [[nodiscard]] bool in_order() const;
 
     // download_zones.cc
-    [[nodiscard]] bool in_large_zone() const { return context_.near_members >= ZonePlace::kLargeZone; }
     void take_place_in_zone(const std::vector<Holder>& holders);
     void share_with_zone(Instant now);
     /// What a chunk from the slowest neighbour in another zone took; zero before the first.

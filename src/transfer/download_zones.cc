@@ -27,10 +27,11 @@ void Download::share_with_zone(Instant now) {
     if (now < divided_at_ + kDivideEvery && swarm_.heard_of() == divided_among_) return;
     const Duration crossing = crossing_time();
     const std::vector<NodeId> others = swarm_.near_downloaders(context_);
-    const bool gateway = in_large_zone() && zone_place_.lane(others.size());
+    const bool by_place = zone_place_.counts(context_.near_members, others.size());
+    const bool gateway = by_place && zone_place_.lane();
     const Duration usual = pacing_.tau() * kSpreadWithin + crossing * kCrossWithin;
     if (now >= abroad_.at + std::max(kPatienceMin, gateway ? usual / kGatewaysSooner : usual)) {
-        if (!in_large_zone()) {
+        if (!by_place) {
             if (faster_alone(now, crossing)) zone_share_.widen();
         } else if (gateway) {
             note_late_chunks();
@@ -39,8 +40,8 @@ void Download::share_with_zone(Instant now) {
         }
         look_abroad(now);
     }
-    if (in_large_zone()) {
-        zone_share_.divide(grid_.count(), zone_place_.lane(others.size()), ZonePlace::lanes(others.size()));
+    if (by_place) {
+        zone_share_.divide(digest_, grid_.count(), zone_place_.lane(), ZonePlace::kGateways);
     } else {
         zone_share_.divide(digest_, grid_.count(), context_.self, others);
     }

@@ -1,10 +1,9 @@
 // Which downloaders of a large zone fetch from other zones. Each hears of a hundred others only, so by their ids a
 // chunk would have one fetcher for every hundred. But the directory tells each one of those that came before it, and
-// their number is a place in line that no other has: the first 16 are the gateways of the zone, one in each lane of
-// ZoneShare. docs/decisions/0043-gateways-of-a-large-zone.md. A value.
+// their number is a place in line that few others have: the first 16 are the gateways of the zone, one in each lane
+// of ZoneShare. docs/decisions/0043-gateways-of-a-large-zone.md. A value.
 #pragma once
 
-#include <algorithm>
 #include <bit>
 #include <cstddef>
 #include <cstdint>
@@ -14,32 +13,31 @@ namespace fastreg::transfer {
 
 class ZonePlace {
   public:
-    static constexpr std::size_t kLargeZone = 100;  // other members, whether they download or not
     static constexpr std::size_t kGateways = 16;
 
     /// A look-up has named so many downloaders of the own zone; the first one counts. `lot`: a hash of this node's id.
     void on_ahead(std::size_t count, std::uint64_t lot) {
         if (!place_) place_ = count < kCounted ? count : kCounted + lot % kCrowd;
     }
+    /// Else the zone shares by ids. `members`: the others of the zone; `downloaders`: of them, as far as is known now.
+    [[nodiscard]] bool counts(std::size_t members, std::size_t downloaders) const {
+        return place_ && members >= kLargeZone && downloaders >= kGateways;
+    }
+
+    // Only while it counts.
+    /// Nothing for one that is no gateway.
+    [[nodiscard]] std::optional<std::size_t> lane() const { return *place_ < kGateways ? place_ : std::nullopt; }
     /// Twice a second at most. `stood`: no chunk came since the last look, though another zone had the next one.
     void on_look(bool stood) {
         stood_ = stood ? stood_ + 1 : 0;
-        // The gateways are gone, or the blob is still on its way to here: twice as many step in with every other look.
-        if (stood_ >= 2 * (1 + std::bit_width(place() / kGateways))) place_ = place() % kGateways;
+        // The gateways are gone, or the blob is still on its way to here: twice as many places with every other look.
+        if (stood_ >= 2 * (1 + std::bit_width(*place_ / kGateways))) *place_ %= kGateways;
     }
-
-    /// Of lanes(); nothing for one that is no gateway. `others`: downloaders of the zone, as far as is known now.
-    [[nodiscard]] std::optional<std::size_t> lane(std::size_t others) const {
-        const std::size_t at = others < kGateways ? std::min(place(), others) : place();
-        return at < kGateways ? std::optional(at) : std::nullopt;
-    }
-    [[nodiscard]] static std::size_t lanes(std::size_t others) { return std::min(others + 1, kGateways); }
 
   private:
+    static constexpr std::size_t kLargeZone = 100;
     static constexpr std::size_t kCounted = 32;  // a look-up has room for so many at least; beyond, the place is drawn
     static constexpr std::size_t kCrowd = 4096;
-
-    [[nodiscard]] std::size_t place() const { return place_.value_or(kCounted + kCrowd); }
 
     std::optional<std::size_t> place_;
     std::size_t stood_ = 0;  // looks in a row

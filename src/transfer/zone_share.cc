@@ -24,16 +24,17 @@ void ZoneShare::divide(const Digest& digest, ChunkIndex count, const NodeId& sel
     take_heaviest(count, xxh3_64(self.bytes, blob), rivals);
 }
 
-void ZoneShare::divide(ChunkIndex count, std::optional<std::size_t> lane, std::size_t lanes) {
+void ZoneShare::divide(const Digest& digest, ChunkIndex count, std::optional<std::size_t> lane, std::size_t lanes) {
     if (!lane) {
         mine_ = ChunkMap(count);
         return;
     }
+    const std::uint64_t blob = xxh3_64(digest.bytes());
     std::vector<std::uint64_t> rivals;
     for (std::size_t other = 0; other < lanes; ++other) {
-        if (other != *lane) rivals.push_back(other);
+        if (other != *lane) rivals.push_back(blob + other);
     }
-    take_heaviest(count, *lane, rivals);
+    take_heaviest(count, blob + *lane, rivals);
 }
 
 void ZoneShare::take_heaviest(ChunkIndex count, std::uint64_t me, const std::vector<std::uint64_t>& rivals) {

@@ -20,7 +20,7 @@ class ZoneShare {
     /// Anew, among this node and the `others` of its zone that download. About count * ln(others) steps.
     void divide(const Digest& digest, ChunkIndex count, const NodeId& self, const std::vector<NodeId>& others);
     /// The same in a large zone, among its gateways (zone_place.h); without a lane there is no share.
-    void divide(ChunkIndex count, std::optional<std::size_t> lane, std::size_t lanes);
+    void divide(const Digest& digest, ChunkIndex count, std::optional<std::size_t> lane, std::size_t lanes);
     /// The others do not bring theirs: twice as many nodes fetch each chunk, from the next divide() on.
     void widen();
     /// The same for one chunk. After a divide() only.

@@ -7,8 +7,6 @@ using namespace fastreg::transfer;
 
 namespace {
 
-constexpr std::size_t kMany = 100;  // downloaders that are known
-
 ZonePlace behind(std::size_t ahead, std::uint64_t lot = 0) {
     ZonePlace place;
     place.on_ahead(ahead, lot);
@@ -17,7 +15,7 @@ ZonePlace behind(std::size_t ahead, std::uint64_t lot = 0) {
 
 int looks_until_it_steps_in(ZonePlace place) {
     int looks = 0;
-    for (; !place.lane(kMany) && looks < 100; ++looks) place.on_look(true);
+    for (; !place.lane() && looks < 100; ++looks) place.on_look(true);
     return looks;
 }
 
@@ -27,15 +25,15 @@ TEST_CASE("the first sixteen of a zone have a lane each, whatever a later look-u
     for (std::size_t ahead = 0; ahead < 40; ++ahead) {
         ZonePlace place = behind(ahead);
         place.on_ahead(3, 0);
-        CHECK(place.lane(kMany) == (ahead < 16 ? std::optional(ahead) : std::nullopt));
+        CHECK(place.lane() == (ahead < 16 ? std::optional(ahead) : std::nullopt));
     }
-    CHECK(ZonePlace::lanes(kMany) == 16);
 }
 
-TEST_CASE("a node whose predecessors have all gone has the only lane") {
-    CHECK(behind(40, 1234).lane(0) == 0U);
-    CHECK(ZonePlace().lane(0) == 0U);
-    CHECK(ZonePlace::lanes(0) == 1);
+TEST_CASE("places count in a crowd of a large zone, for a node that was given one") {
+    CHECK(behind(3).counts(100, 16));
+    CHECK_FALSE(behind(3).counts(99, 99));
+    CHECK_FALSE(behind(40).counts(5000, 15));  // those ahead have gone, and their lanes would be empty
+    CHECK_FALSE(ZonePlace().counts(5000, 99));
 }
 
 TEST_CASE("when nothing comes the next in line step in first, and the last of a crowd much later") {
@@ -47,5 +45,5 @@ TEST_CASE("when nothing comes the next in line step in first, and the last of a 
 TEST_CASE("nobody steps in while a chunk comes now and then") {
     ZonePlace place = behind(16);
     for (int look = 0; look < 100; ++look) place.on_look(look % 4 != 0);
-    CHECK_FALSE(place.lane(kMany));
+    CHECK_FALSE(place.lane());
 }

@@ -45,12 +45,12 @@ TEST_CASE("each chunk is in one lane, and in twice as many each time that it is 
     std::vector<int> fetchers(kChunks);
     for (std::size_t lane = 0; lane < 16; ++lane) {
         ZoneShare share;
-        share.divide(kChunks, lane, 16);
+        share.divide(Digest{}, kChunks, lane, 16);
         share.on_late(7);
         share.on_late(9);
         share.on_late(9);
         for (int i = 0; i < 300; ++i) share.on_late(11);
-        share.divide(kChunks, lane, 16);
+        share.divide(Digest{}, kChunks, lane, 16);
         for (ChunkIndex chunk = 0; chunk < kChunks; ++chunk) fetchers[chunk] += share.has(chunk) ? 1 : 0;
     }
     std::vector expected(kChunks, 1);
@@ -62,6 +62,6 @@ TEST_CASE("each chunk is in one lane, and in twice as many each time that it is 
 
 TEST_CASE("a node without a lane fetches nothing") {
     ZoneShare share;
-    share.divide(kChunks, std::nullopt, 16);
+    share.divide(Digest{}, kChunks, std::nullopt, 16);
     for (ChunkIndex chunk = 0; chunk < kChunks; ++chunk) REQUIRE_FALSE(share.has(chunk));
 }
