@@ -43,6 +43,8 @@ struct SwarmSim::Node : LocalBlobs {
     Fault fault;
     bool complete = false;
     bool dead = false;
+    bool killed = false;
+    std::vector<bool> linked;  // by node: a message has gone one way or the other
     bool reads = false;
     bool passes = false;  // its disk is full
     std::uint64_t read_from = 0;
@@ -73,6 +75,7 @@ SwarmSim::SwarmSim(SimOptions options)
     for (std::size_t n = 0; n <= options_.nodes; ++n) {
         auto node = std::make_unique<Node>(*this);
         node->complete = n == 0 && options_.registry == 0;
+        node->linked.resize(options_.nodes + 1);
         node->have = ChunkMap(grid_.count(), node->complete);
         const std::string zone = std::to_string(zone_of(n));
         node->core = std::make_unique<Transfer>(id(n), zone, options_.options, *node, rng_.fork());
@@ -168,14 +171,19 @@ void SwarmSim::kill(std::size_t n) {
             fetch_from_registry(fetcher_, nodes_[fetcher_]->have.first_missing());
         });
     }
+    nodes_[n]->killed = true;
     for (std::size_t other = 0; other < nodes_.size(); ++other) {
-        if (other == n || nodes_[other]->dead) continue;
-        at(now_ + options_.rtt, [this, other, n] {
-            Node& node = *nodes_[other];
-            node.core->on_link_down(now_, id(n), node.out);
-            drain(other);
-        });
+        if (nodes_[n]->linked[other]) break_link(other, n);
     }
+}
+
+void SwarmSim::break_link(std::size_t n, std::size_t to) {
+    if (nodes_[n]->dead) return;
+    at(now_ + options_.rtt, [this, n, to] {
+        Node& node = *nodes_[n];
+        node.core->on_link_down(now_, id(to), node.out);
+        drain(n);
+    });
 }
 
 void SwarmSim::run(Duration limit) {
@@ -319,6 +327,8 @@ void SwarmSim::take_room(std::size_t from, std::size_t to, std::uint64_t bytes) 
 
 void SwarmSim::say(std::size_t from, std::size_t to, wire::TransferMessage message) {
     ++messages_;
+    if (nodes_[to]->killed && !nodes_[to]->linked[from]) break_link(from, to);
+    nodes_[to]->linked[from] = nodes_[from]->linked[to] = true;
     if (std::holds_alternative<wire::Busy>(message)) ++busy_;
     if (options_.messages_have_size) {
         take_room(from, to, wire::to_frame(message).body.size() + kFrameHead + kPacketHead);

@@ -57,7 +57,7 @@ struct Fault {
     bool withholds_last = false; // takes requests for the last chunk, and sends no byte of it
     double uplink = 1;           // times the line rate
     double bad_share = 1;        // of its chunks, with bad_chunks
-    std::optional<Instant> dies; // link down seen by all one RTT later
+    std::optional<Instant> dies; // seen one RTT later by those that have a link to it, or dial it
     std::optional<Instant> stops;      // or is cut off: nothing comes from it, and nobody is told
     std::optional<Instant> disk_full;  // from then on the blob passes through to its reader
     Duration late{};                   // it begins so much later than the others
@@ -136,6 +136,7 @@ class SwarmSim {
         }
     };
     void at(Instant when, std::function<void()> what);
+    void break_link(std::size_t n, std::size_t to);
     void fetch_from_registry(std::size_t n, ChunkIndex chunk);
     void pass_on(std::size_t n);
     void note_payload(Node& node) const;
