@@ -31,7 +31,8 @@ class ZonePlace {
     void on_look(bool stood) {
         stood_ = stood ? stood_ + 1 : 0;
         // The gateways are gone, or the blob is still on its way to here: twice as many places with every other look.
-        if (stood_ >= 2 * (1 + std::bit_width(*place_ / kGateways))) *place_ %= kGateways;
+        const auto turn = 1 + static_cast<std::size_t>(std::bit_width(*place_ / kGateways));
+        if (stood_ >= 2 * turn) *place_ %= kGateways;
     }
 
   private:
