@@ -251,7 +251,6 @@ class Download {
     /// Before the chain is given up: what is here was verified by them.
     void remember_links();
     void chain_dropped(Outbox& out);
-    void absolve_suspects();
     [[nodiscard]] ChainPause chain_pause(Instant now) const;
     void reconsider_chain(Instant now, Outbox& out);
     void set_chain_aside(Instant now, Outbox& out);
@@ -262,6 +261,8 @@ class Download {
     /// It has no excuse: avoided now, and named if the chain is right.
     void suspect(Instant now, const NodeId& sender, ChunkIndex chunk, Outbox& out);
     void name_suspects(Outbox& out);
+    enum class Absolve { all, of_this_chain };
+    void absolve_suspects(Absolve whom);
     void warn_suspects(ChunkIndex chunk, Outbox& out);
     void shun(Instant now, const NodeId& node, std::string why, Outbox& out);
     void blame(Instant now, const NodeId& node, std::string why, Outbox& out);
@@ -337,8 +338,12 @@ class Download {
 
     std::vector<ChunkIndex> fresh_;  // verified, not yet announced
     Instant fresh_since_ = Instant::never();
-    std::map<NodeId, ChunkIndex> suspects_;       // who sent what did not hold, under this chain
-    std::map<NodeId, Dissent> dissent_;           // under this chain, too
+    struct Suspect {
+        ChunkIndex chunk = 0;       // that it sent, and that does not fit this chain
+        bool by_own_links = false;  // nor the links that it gives itself: then it has lied, whichever chain is right
+    };
+    std::map<NodeId, Suspect> suspects_;
+    std::map<NodeId, Dissent> dissent_;           // under this chain
     std::optional<ChunkIndex> deciding_;          // of the last dissent
     std::map<NodeId, unsigned> damaged_;          // failed checksums by sender
     std::set<NodeId> doubted_givers_;             // of the chain that was set aside last, with a chunk against it

@@ -28,19 +28,19 @@ void Download::on_bad_chunk(Instant now, const NodeId& from, ChunkIndex chunk, O
 
 void Download::suspect(Instant now, const NodeId& sender, ChunkIndex chunk, Outbox& out) {
     if (trust_.givers().empty()) return blame(now, sender, does_not_hold(chunk), out);  // our own links
-    suspects_.emplace(sender, chunk);
+    suspects_.emplace(sender, Suspect{chunk});
     shun(now, sender, "chunk " + std::to_string(chunk) + " does not fit the chain of others", out);
 }
 
 /// The chain is proven.
 void Download::name_suspects(Outbox& out) {
-    for (const auto& [sender, chunk] : std::exchange(suspects_, {})) name(sender, does_not_hold(chunk), out);
+    for (const auto& [sender, sent] : std::exchange(suspects_, {})) name(sender, does_not_hold(sent.chunk), out);
 }
 
 /// Another one's copy holds. That is no proof, for two may share one forgery; but a disk that failed is found sooner.
 void Download::warn_suspects(ChunkIndex chunk, Outbox& out) {
     for (const auto& [sender, sent] : suspects_) {
-        if (sent == chunk) context_.send(out, sender, wire::Doubt{digest_});
+        if (sent.chunk == chunk) context_.send(out, sender, wire::Doubt{digest_});
     }
 }
 
@@ -70,11 +70,14 @@ void Download::shun(Instant now, const NodeId& node, std::string why, Outbox& ou
     swarm_.ban(node);
 }
 
-void Download::absolve_suspects() {
-    for (const auto& [sender, chunk] : std::exchange(suspects_, {})) {
+void Download::absolve_suspects(Absolve whom) {
+    std::erase_if(suspects_, [&](const auto& suspect) {
+        const auto& [sender, sent] = suspect;
+        if (sent.by_own_links && whom == Absolve::of_this_chain) return false;
         context_.peer(sender).absolve();
         swarm_.forgive(sender);
-    }
+        return true;
+    });
 }
 
 }  // namespace fastreg::transfer

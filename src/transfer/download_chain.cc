@@ -188,6 +188,7 @@ void Download::reconsider_chain(Instant now, Outbox& out) {
     if (pause.in_doubt()) {
         doubted_givers_.clear();
         for (const auto& [giver, authority] : trust_.givers()) doubted_givers_.insert(giver);
+        absolve_suspects(Absolve::all);  // one of them may be the last source
         return set_chain_aside(now, out);
     }
     if (pause.leads_nowhere()) set_chain_aside(now, out);
@@ -213,7 +214,7 @@ void Download::chain_dropped(Outbox& out) {
     }
     if (window_ > 0) doubt_passed();
     std::erase_if(fresh_, [&](ChunkIndex i) { return limbo_.has(i); });
-    absolve_suspects();
+    absolve_suspects(Absolve::of_this_chain);
     send_map_to_all(out);  // withdraws what is in doubt
     end_dissent(out);
 }
@@ -224,7 +225,7 @@ void Download::start_anew_alone(Outbox& out) {
     trust_.hear_nobody();
     limbo_ = ChunkMap(grid_.count());
     limbo_links_.clear();
-    absolve_suspects();
+    absolve_suspects(Absolve::all);
     end_dissent(out);
     std::vector<ChunkIndex> all(grid_.count());
     std::iota(all.begin(), all.end(), 0);

@@ -49,6 +49,7 @@ bool Download::take_answer(Instant now, const NodeId& from, const wire::ChainPag
     if (trust_.agrees_on(dissent.chunk, first, page.links)) {
         const Dissent stood = std::move(dissent_.extract(it).mapped());
         if (stood.apart) suspect(now, from, stood.chunk, out);
+        if (const auto sent = suspects_.find(from); sent != suspects_.end()) sent->second.by_own_links = true;
     } else if ((dissent.deciding = trust_.deciding_chunk(first, page.links))) {
         const ByteView start = ByteView(page.links).subspan((*dissent.deciding - 1 - first) * width, width);
         dissent.start.assign(start.begin(), start.end());

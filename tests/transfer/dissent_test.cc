@@ -129,6 +129,23 @@ TEST_CASE("one chunk of one honest node refutes a forged chain, wherever that jo
     }
 }
 
+TEST_CASE("who stands by forged links that its chunk does not fit is not set free with them") {
+    // Of 20 nodes that sent rubbish to a swarm of 1,000, which a forger had deceived, 12 were named by nobody.
+    Dissent rig(Deceived::we);
+    rig.answer_chain(2, rig.forged);
+    rig.wait(10ms);
+    // The forger is caught with a chunk that its own links do not fit.
+    rig.arrive(rig.asked_of(1).at(0), ChunkOutcome::bad_link);
+    REQUIRE(rig.core.links(rig.digest).empty());
+    CHECK(rig.core.quarantines(rig.now).size() == 2);
+    rig.out.clear();
+    rig.source(3);
+    rig.answer_chain(3, rig.truth);
+    rig.finish();
+    REQUIRE(rig.all<Completed>().size() == 1);
+    CHECK(rig.named() == std::vector{node(2)});
+}
+
 TEST_CASE("a node that fails its trial takes no true chain away, and is named") {
     Dissent rig(Deceived::sender);
     rig.answer_chain(2, rig.forged);
