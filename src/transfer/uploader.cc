@@ -9,6 +9,7 @@ namespace {
 
 constexpr int kSlowServe = 16;  // times the usual time of a chunk
 constexpr Duration kSlowServeMin = 2s;
+constexpr Duration kRefusalsStall = 250ms;  // where a chunk takes so long, a few refusals in a row are half a second
 
 }  // namespace
 
@@ -19,7 +20,7 @@ bool Uploader::on_get_chunk(Instant now, const NodeId& from, const wire::GetChun
     const auto waits = static_cast<std::size_t>(std::ranges::count_if(
         serves_, [&](const Serve& s) { return s.to == from && !s.active; }));
     Serve serve{from, message, false, offered, now};
-    const bool starts = may_start(slots_in_use(now), serve);
+    const bool starts = may_start(now, slots_in_use(now), serve);
     const bool may_wait = offered || (!crowded(from) && waits < context_.options.waiting_per_peer);
     if (of_asker >= context_.options.inbound_max || (!starts && !may_wait)) {
         wire::Busy busy{message.request, message.digest, instead};
@@ -32,18 +33,29 @@ bool Uploader::on_get_chunk(Instant now, const NodeId& from, const wire::GetChun
     return true;
 }
 
-std::size_t Uploader::slots_in_use(Instant now) const {
-    // Who takes its chunk much more slowly than others, or not at all, keeps no slot from them.
-    const Duration slow = std::max<Duration>(kSlowServeMin, usual_ * kSlowServe);
-    return static_cast<std::size_t>(std::ranges::count_if(
-        serves_, [&](const Serve& s) { return s.active && now < s.started + slow; }));
+/// Who takes its chunk much more slowly than others, or not at all, keeps no slot from them.
+bool Uploader::holds_slot(Instant now, const Serve& serve) const {
+    return serve.active && now < serve.started + std::max<Duration>(kSlowServeMin, usual_ * kSlowServe);
 }
 
-bool Uploader::may_start(std::size_t in_use, const Serve& serve) const {
+std::size_t Uploader::slots_in_use(Instant now) const {
+    return static_cast<std::size_t>(std::ranges::count_if(serves_, [&](const Serve& s) { return holds_slot(now, s); }));
+}
+
+/// The readers of a crowd all wait for the same chunk. If it filled the slots for urgent ones, no other would leave
+/// this node until they wait for that one (docs/decisions/0044).
+bool Uploader::is_urgent(Instant now, const wire::GetChunk& ask) const {
+    const auto sends_it = [&](const Serve& s) {
+        return s.ask.chunk == ask.chunk && s.ask.digest == ask.digest && holds_slot(now, s);
+    };
+    return ask.urgent && (usual_ >= kRefusalsStall || std::ranges::none_of(serves_, sends_it));
+}
+
+bool Uploader::may_start(Instant now, std::size_t in_use, const Serve& serve) const {
     if (in_use >= context_.options.upload_slots_max) return false;
     if (in_use < context_.options.upload_slots) return true;
     // An urgent chunk (urgency.h), an offer, or the first of a node that would wait behind one other node's queue.
-    if (serve.ask.urgent || serve.offered) return true;
+    if (serve.offered || is_urgent(now, serve.ask)) return true;
     const bool has_slot = std::ranges::any_of(
         serves_, [&](const Serve& s) { return s.active && s.to == serve.to; });
     return !has_slot && !crowded(serve.to);
@@ -85,7 +97,7 @@ std::vector<Uploader::Serve>::iterator Uploader::next_in_turn(Instant now) {
     auto best = serves_.end();
     auto best_active = PTRDIFF_MAX;
     for (auto it = waiting; it != serves_.end(); ++it) {
-        if (!may_start(in_use, *it)) continue;
+        if (!may_start(now, in_use, *it)) continue;
         const auto active_there = std::ranges::count(serves_.begin(), waiting, it->to, &Serve::to);
         const bool same_node = best != serves_.end() && best->to == it->to;
         const bool before_its_others = same_node && it->ask.urgent && !best->ask.urgent;

@@ -45,8 +45,10 @@ class Uploader {
         Instant started;
         std::uint32_t window = 0;  // bytes (send_window.h)
     };
+    [[nodiscard]] bool holds_slot(Instant now, const Serve& serve) const;
     [[nodiscard]] std::size_t slots_in_use(Instant now) const;
-    [[nodiscard]] bool may_start(std::size_t in_use, const Serve& serve) const;
+    [[nodiscard]] bool is_urgent(Instant now, const wire::GetChunk& ask) const;
+    [[nodiscard]] bool may_start(Instant now, std::size_t in_use, const Serve& serve) const;
     [[nodiscard]] bool crowded(const NodeId& from) const;
     /// Of those that wait and may start: of the first node in line with the fewest slots, an urgent one before others.
     [[nodiscard]] std::vector<Serve>::iterator next_in_turn(Instant now);

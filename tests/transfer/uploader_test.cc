@@ -77,7 +77,7 @@ TEST_CASE("what a reader waits for and what was offered are not refused for want
     // An offer that is refused would be given to nobody; an urgent chunk is somebody's stall.
     UploaderRig rig;
     for (unsigned n = 1; n <= 4; ++n) rig.ask(n, 1);
-    rig.ask(5, 1, true);
+    rig.ask(5, 2, true);
     CHECK(rig.served() == 5);
     rig.ask(6, 1, false, true);  // who waits for an offer and sees no byte drops the link
     CHECK(rig.served() == 6);
@@ -87,22 +87,42 @@ TEST_CASE("what a reader waits for and what was offered are not refused for want
     CHECK(rig.busy() == nullptr);
 }
 
+TEST_CASE("a crowd that waits for one chunk leaves slots to the others") {
+    // Seven chunks that only the source had left it one after the other, each when all readers had come to it.
+    UploaderRig rig;
+    const auto after_a_chunk_that_took = [&](Duration took) {
+        rig.ask(1, 9);
+        REQUIRE(rig.uploader.on_served(rig.now + took, UploaderRig::node(1), 9, true, rig.out));
+        for (unsigned n = 1; n <= 9; ++n) rig.ask(n, 1, true);
+    };
+    SUBCASE("on a quick link") {
+        after_a_chunk_that_took(100ms);
+        CHECK(rig.uploader.active() == rig.context.options.upload_slots);
+        rig.ask(10, 2, true);
+        CHECK(rig.uploader.active() == rig.context.options.upload_slots + 1);
+    }
+    SUBCASE("but not where a few refusals would be a stall") {
+        after_a_chunk_that_took(400ms);
+        CHECK(rig.uploader.active() == rig.context.options.upload_slots_max);
+    }
+}
+
 TEST_CASE("nodes that take no byte keep no slot from the others") {
     // Eight clients that were stopped would close the only holder of a blob to everybody.
     UploaderRig rig;
-    for (unsigned n = 1; n <= 9; ++n) rig.ask(n, 1, true);
+    for (unsigned n = 1; n <= 9; ++n) rig.ask(n, n, true);
     CHECK(rig.served() == rig.context.options.upload_slots_max);
     rig.now = rig.now + 3s;
-    rig.ask(10, 1);
+    rig.ask(10, 10);
     CHECK(rig.served() == rig.context.options.upload_slots_max + 1);
     // Nor does the next lot, when these were given up after half a minute: that is not how long a chunk takes.
     rig.now = rig.now + 27s;
     for (unsigned n = 1; n <= 10; ++n) {
-        (void)rig.uploader.on_served(rig.now, UploaderRig::node(n), 1, false, rig.out);
+        (void)rig.uploader.on_served(rig.now, UploaderRig::node(n), n, false, rig.out);
     }
     REQUIRE(rig.uploader.active() == 0);
     rig.out.clear();
-    for (unsigned n = 11; n <= 18; ++n) rig.ask(n, 1, true);
+    for (unsigned n = 11; n <= 18; ++n) rig.ask(n, n, true);
     rig.now = rig.now + 3s;
     rig.ask(20, 1);
     CHECK(rig.served() == rig.context.options.upload_slots_max + 1);
