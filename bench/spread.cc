@@ -139,6 +139,7 @@ int main(int argc, char** argv) {
                 std::chrono::duration<double>(std::chrono::steady_clock::now() - real).count());
     std::printf("\"liars_named\": %zu, \"honest_named\": %zu, \"crossed\": %.3f, \"stall_s\": %.3f,\n",
                 liars_named.size(), honest_named.size(), sim.crossed(), seconds_of(stall));
+    std::printf("\"dials\": %.1f,\n", static_cast<double>(sim.dials()) / static_cast<double>(options.nodes));
     print_list("took_s", took, ",");
     std::printf("\"step_s\": %.5f, \"parts\": [\n", seconds_of(step));
     for (std::size_t i = 0; i < parts.size(); ++i) {

@@ -71,6 +71,7 @@ void Download::on_busy(Instant now, const NodeId& from, const wire::Busy& messag
         if (neighbour != nullptr && neighbour->dialled) {
             if (message.whole) on_no_place_at_whole_copy(now);
             swarm_.note(from, Said::busy);
+            swarm_.on_no_place(now);
             remove_neighbour(now, from, kRedial, out);
         }
         return;

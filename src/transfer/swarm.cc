@@ -11,6 +11,8 @@ namespace {
 constexpr std::size_t kFarNeighbours = 5;
 /// Complete holders that are dialled before anybody else.
 constexpr std::size_t kSeedsDialled = 2;
+/// There are as many places as dials, so the last free ones take long to find, and each try may need a new link.
+constexpr unsigned kRefusalsWithoutPause = 20;
 
 enum class Rank : std::uint8_t { near_seed, near, far_seed, far };
 
@@ -41,6 +43,7 @@ std::vector<NodeId> Swarm::dial(Instant now, Context& context) {
     std::vector<NodeId> chosen;
     std::size_t open = dialled();
     if (open >= context.options.dial || neighbours_.size() >= context.options.neighbours_max) return chosen;
+    if (now < search_again_ && neighbours_.size() >= context.options.dial) return chosen;
 
     struct Choice {
         Rank rank;
@@ -137,12 +140,17 @@ void Swarm::remove(Instant now, const NodeId& node, Duration back_off) {
     ++candidate.failures;
 }
 
+void Swarm::on_no_place(Instant now) {
+    if (++refusals_ > kRefusalsWithoutPause) search_again_ = now + kRedial;
+}
+
 void Swarm::dial_again_by(const NodeId& node, Instant latest) {
     const auto it = candidates_.find(node);
     if (it != candidates_.end()) it->second.not_before = std::min(it->second.not_before, latest);
 }
 
 void Swarm::dial_all_again_by(Instant latest) {
+    search_again_ = std::min(search_again_, latest);
     for (auto& [node, candidate] : candidates_) candidate.not_before = std::min(candidate.not_before, latest);
 }
 

@@ -57,6 +57,8 @@ class Swarm {
     bool let_in(Instant now, const NodeId& node, const Context& context);
     /// Gone; may be dialled again after `back_off`, doubled with every failure.
     void remove(Instant now, const NodeId& node, Duration back_off);
+    /// One that was dialled had none. After many such, who has as many neighbours as it dials pauses its search.
+    void on_no_place(Instant now);
     /// Shortens its back-off.
     void dial_again_by(const NodeId& node, Instant latest);
     void dial_all_again_by(Instant latest);
@@ -111,6 +113,8 @@ class Swarm {
     std::map<NodeId, Candidate> candidates_;
     std::map<NodeId, Neighbour> neighbours_;
     Instant next_whole_copy_{};  // of dial_whole_copy()
+    unsigned refusals_ = 0;      // for want of a place
+    Instant search_again_{};
 };
 
 }  // namespace fastreg::transfer

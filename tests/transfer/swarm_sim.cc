@@ -330,6 +330,7 @@ void SwarmSim::say(std::size_t from, std::size_t to, wire::TransferMessage messa
     if (nodes_[to]->killed && !nodes_[to]->linked[from]) break_link(from, to);
     nodes_[to]->linked[from] = nodes_[from]->linked[to] = true;
     if (std::holds_alternative<wire::Busy>(message)) ++busy_;
+    if (std::holds_alternative<wire::Interest>(message)) ++dials_;
     if (options_.messages_have_size) {
         take_room(from, to, wire::to_frame(message).body.size() + kFrameHead + kPacketHead);
         take_room(to, from, kPacketHead);  // its acknowledgement

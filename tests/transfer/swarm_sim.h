@@ -106,6 +106,8 @@ class SwarmSim {
     [[nodiscard]] ChunkIndex spread() const;
     [[nodiscard]] std::uint64_t messages() const { return messages_; }
     [[nodiscard]] std::uint64_t busy() const { return busy_; }
+    /// How often a node asked another to be its neighbour: in a real mesh each may need a new link.
+    [[nodiscard]] std::uint64_t dials() const { return dials_; }
     /// Requests for the last chunk that were taken and not answered.
     [[nodiscard]] std::uint64_t withheld() const { return withheld_; }
     /// How often a node sent the blob.
@@ -172,6 +174,7 @@ class SwarmSim {
     std::uint64_t order_ = 0;
     std::uint64_t messages_ = 0;
     std::uint64_t busy_ = 0;
+    std::uint64_t dials_ = 0;
     std::uint64_t withheld_ = 0;
     std::priority_queue<Event> events_;
     std::vector<std::unique_ptr<Node>> nodes_;

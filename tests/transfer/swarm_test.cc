@@ -290,3 +290,15 @@ TEST_CASE("nodes that wait for their first chunk do not fill the source's link w
     CHECK(sim.ratios().unfinished == 0);
     CHECK(sim.ratios().p50 < 1.15);
 }
+
+TEST_CASE("the last ones of a crowd find their neighbours without dialling everybody" * doctest::test_suite("long")) {
+    // All searched for the last free places: each of 300 nodes dialled 47 times, each of 1,000 with churn 142.
+    SimOptions options;
+    options.nodes = 300;
+    options.chunks = 16;
+    SwarmSim sim(options);
+    sim.run(sim.bound() * 10);
+    REQUIRE(sim.ratios().unfinished == 0);
+    MESSAGE("dials of a node: " << sim.dials() / options.nodes);
+    CHECK(sim.dials() < options.nodes * 35);
+}
