@@ -140,9 +140,14 @@ def test_the_others_finish_when_one_node_is_slow_or_its_disk_is_full():
         check(re.search(rf"{fault} \d;", said), said)
 
 
-def test_another_node_goes_on_at_the_registry_when_the_fetcher_is_killed():
-    said = survived("fetcher", "--nodes", "4", "--rate", "30", "--size", "12", "--registry", "--at", "0.5")
-    check(int(re.search(r"(\d+) GET", said)[1]) >= 2, f"a successor has asked: {said}")
+def test_a_node_whose_disk_gives_other_bytes_is_named_and_the_others_finish():
+    survived("wrong", "--nodes", "8", "--rate", "30", "--size", "16", "--at", "0.6")
+
+
+def test_another_node_goes_on_at_the_registry_when_the_fetcher_is_killed_stopped_or_cut_off():
+    for fault in ("fetcher", "fetcher-stop", "fetcher-cut"):
+        said = survived(fault, "--nodes", "4", "--rate", "30", "--size", "12", "--registry", "--at", "0.5")
+        check(int(re.search(r"(\d+) GET", said)[1]) >= 2, f"a successor has asked: {said}")
 
 
 def test_a_fault_that_comes_too_late_is_no_success():
