@@ -61,6 +61,12 @@ def run(*command, ns=None, check=True, **options):
 
 
 @functools.cache
+def install_packages():
+    if subprocess.run(["bash", "-c", ". tools/packages && install_packages $packages_bench"], cwd=ROOT, check=False).returncode != 0:
+        raise SystemExit(1)  # it has said why
+
+
+@functools.cache
 def program(name):
     """A C++ program of bench/, built when it is missing or old; or from $BENCH_PROGRAMS."""
     if given := os.environ.get("BENCH_PROGRAMS"):
@@ -217,6 +223,7 @@ class Rig:
             raise SystemExit("the benchmarks need root: network namespaces and traffic shaping")
         if not os.access(FASTREG, os.X_OK):
             raise SystemExit("no build/release/fastreg: run tools/build first, or set FASTREG")
+        install_packages()
         self.processes, self.namespaces = [], []
         self.root = tempfile.mkdtemp(prefix=f"fastreg-bench-{os.getpid()}-")
         self.fast = tempfile.mkdtemp(prefix=f"fastreg-bench-{os.getpid()}-", dir="/dev/shm")  # bodies
