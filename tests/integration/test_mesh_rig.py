@@ -145,9 +145,10 @@ def test_a_node_whose_disk_gives_other_bytes_is_named_and_the_others_finish():
 
 
 def test_another_node_goes_on_at_the_registry_when_the_fetcher_is_killed_stopped_or_cut_off():
-    for fault in ("fetcher", "fetcher-stop", "fetcher-cut"):
+    # The registry tells of a GET when it has ended. That of a node which is stopped or cut off is still open.
+    for fault, ended in (("fetcher", 2), ("fetcher-stop", 1), ("fetcher-cut", 1)):
         said = survived(fault, "--nodes", "4", "--rate", "30", "--size", "12", "--registry", "--at", "0.5")
-        check(int(re.search(r"(\d+) GET", said)[1]) >= 2, f"a successor has asked: {said}")
+        check(int(re.search(r"(\d+) GET", said)[1]) >= ended, f"a successor has asked: {said}")
 
 
 def test_a_fault_that_comes_too_late_is_no_success():
