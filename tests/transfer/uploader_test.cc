@@ -24,6 +24,7 @@ struct UploaderRig {
         id.bytes[0] = static_cast<std::byte>(n);
         return id;
     }
+    /// For the chunk that has the request's number.
     void ask(unsigned from, RequestId request, bool urgent = false, bool offered = false) {
         const wire::GetChunk get{request, Digest{}, 64ULL << 20U, static_cast<ChunkIndex>(request % 256), urgent};
         uploader.on_get_chunk(now, node(from), get, offered, {node(77)}, out);
@@ -88,7 +89,7 @@ TEST_CASE("what a reader waits for and what was offered are not refused for want
 }
 
 TEST_CASE("a crowd that waits for one chunk leaves slots to the others") {
-    // Seven chunks that only the source had left it one after the other, each when all readers had come to it.
+    // Seven chunks were at the source alone, and each left it only when all readers waited for that one.
     UploaderRig rig;
     const auto after_a_chunk_that_took = [&](Duration took) {
         rig.ask(1, 9);
