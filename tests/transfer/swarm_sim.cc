@@ -67,7 +67,7 @@ struct SwarmSim::Node : LocalBlobs {
 
 SwarmSim::SwarmSim(SimOptions options)
     : options_(options), grid_(std::uint64_t{options.chunks} * kChunkSizeMin), rng_(options.seed),
-      zone_link_free_(options.zones) {
+      zone_link_free_(options.zones), in_mesh_since_(options.chunks, Instant::never()) {
     FR_ASSERT(grid_.count() == options.chunks);
     const double quantum = seconds_of(options_.blob_time) / options_.chunks / kQuanta;
     window_ = kWindow + static_cast<unsigned>(seconds_of(options_.rtt) / quantum);
@@ -166,6 +166,10 @@ void SwarmSim::kill(std::size_t n) {
     nodes_[n]->dead = true;
     std::erase(holders_, n);
     if (options_.registry > 0 && n == fetcher_ && !nodes_[n]->complete && n < options_.nodes) {
+        for (ChunkIndex i = 0; i < grid_.count(); ++i) {
+            const auto has_it = [&](const auto& node) { return !node->dead && node->have.has(i); };
+            if (std::ranges::none_of(nodes_, has_it)) in_mesh_since_[i] = Instant::never();
+        }
         at(now_ + options_.take_over, [this] {
             ++fetcher_;
             fetch_from_registry(fetcher_, nodes_[fetcher_]->have.first_missing());
@@ -235,15 +239,27 @@ void SwarmSim::fetch_from_registry(std::size_t n, ChunkIndex chunk) {
         Node& me = *nodes_[n];
         if (me.dead || me.complete) return;
         note_payload(me);
+        in_mesh_since_[chunk] = std::min(in_mesh_since_[chunk], now_);
         me.core->on_first_hand(now_, digest_, chunk, grid_.is_last(chunk) ? Bytes{} : link(0, chunk + 1), me.out);
         drain(n);
         if (!grid_.is_last(chunk)) fetch_from_registry(n, chunk + 1);
     });
 }
 
+Instant SwarmSim::behind_since(const Node& node) const {
+    if (options_.registry == 0) return {};
+    Instant since = now_;
+    for (ChunkIndex i = node.have.first_missing(); i < grid_.count(); i = node.have.first_missing(i + 1)) {
+        since = std::min(since, in_mesh_since_[i]);
+    }
+    return since;
+}
+
 void SwarmSim::note_payload(Node& node) const {
     if (node.result.completed) return;  // a slow peer's answer may still come
-    if (node.moved != Instant::never()) node.result.stall = std::max(node.result.stall, now_ - node.moved);
+    if (node.moved != Instant::never() && now_ - node.moved > node.result.stall) {
+        node.result.stall = std::max(node.result.stall, now_ - std::max(node.moved, behind_since(node)));
+    }
     node.moved = now_;
 }
 

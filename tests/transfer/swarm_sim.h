@@ -88,7 +88,7 @@ class SwarmSim {
         bool failed = false;
         Duration took{};
         Duration first_byte{};
-        Duration stall{};                  // the longest time from one piece of a chunk to the next, of any
+        Duration stall{};                  // the longest from one piece to the next, while another had a chunk more
         std::uint64_t bytes = 0;           // of chunks, that crossed the downlink
         std::uint64_t prefix = 0;          // streamable
         std::uint64_t prefix_before_end = 0;  // the largest one reported before completion
@@ -141,6 +141,8 @@ class SwarmSim {
     void break_link(std::size_t n, std::size_t to);
     void fetch_from_registry(std::size_t n, ChunkIndex chunk);
     void pass_on(std::size_t n);
+    /// Since when another node has a chunk that this one lacks.
+    [[nodiscard]] Instant behind_since(const Node& node) const;
     void note_payload(Node& node) const;
     void step();
     void drain(std::size_t n);
@@ -180,6 +182,7 @@ class SwarmSim {
     std::vector<std::unique_ptr<Node>> nodes_;
     std::vector<std::size_t> holders_;
     std::vector<Instant> zone_link_free_;  // by the zone that sends
+    std::vector<Instant> in_mesh_since_;   // by chunk of a registry; never() while no live node has it
     std::uint64_t quanta_crossed_ = 0;
     unsigned window_ = 0;  // quanta of one chunk that may be under way
     std::size_t fetcher_ = 0;     // from the registry
