@@ -11,6 +11,7 @@ constexpr unsigned kWindow = 4;  // quanta, and what fills the way there and bac
 constexpr ChunkIndex kPassingWindow = 16;
 constexpr std::size_t kNearMembersTold = 200;  // who is unknown is near, too: that halves the memory of 10,000
 constexpr std::size_t kWholeForSure = 8;       // of the 50 in a look-up, as directory/mesh.cc has it
+constexpr std::size_t kSampled = 512;          // downloaders that an owner keeps, as directory/ledger.cc has it
 constexpr std::uint64_t kFrameHead = 16;   // bytes
 constexpr std::uint64_t kPacketHead = 66;  // Ethernet, IP, TCP with time stamps
 constexpr std::uint64_t kAcknowledged = 17'896;  // bytes: two packets on an MTU of 9,000
@@ -311,8 +312,17 @@ std::vector<Holder> SwarmSim::holders_for(std::size_t n) {
     }
     rest.resize(std::min(rest.size(), 50 - holders.size()));
     holders.insert(holders.end(), rest.begin(), rest.end());
-    if (std::ranges::find(holders_, n) == holders_.end()) holders_.push_back(n);
+    if (std::ranges::find(holders_, n) == holders_.end()) sample(n);
     return holders;
+}
+
+/// Those that had the blob from the start are in front, and stay, as homes do.
+void SwarmSim::sample(std::size_t n) {
+    const auto has_asked = [&](std::size_t h) { return h != 0 && nodes_[h]->started != Instant{}; };
+    const auto first = std::ranges::find_if(holders_, has_asked);
+    ++askers_;
+    if (static_cast<std::size_t>(holders_.end() - first) < kSampled) return holders_.push_back(n);
+    if (const auto place = rng_.below(askers_); place < kSampled) first[static_cast<std::ptrdiff_t>(place)] = n;
 }
 
 std::size_t SwarmSim::zone_of(std::size_t node) const {

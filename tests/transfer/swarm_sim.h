@@ -167,6 +167,7 @@ class SwarmSim {
     [[nodiscard]] bool holds(const Flow& flow, const FetchChunk& fetch);
     [[nodiscard]] std::size_t index_of(const NodeId& id) const;
     [[nodiscard]] std::vector<Holder> holders_for(std::size_t n);
+    void sample(std::size_t n);
 
     SimOptions options_;
     Digest digest_;
@@ -181,6 +182,7 @@ class SwarmSim {
     std::priority_queue<Event> events_;
     std::vector<std::unique_ptr<Node>> nodes_;
     std::vector<std::size_t> holders_;
+    std::uint64_t askers_ = 0;  // that the directory did not have
     std::vector<Instant> zone_link_free_;  // by the zone that sends
     std::vector<Instant> in_mesh_since_;   // by chunk of a registry; never() while no live node has it
     std::uint64_t quanta_crossed_ = 0;
