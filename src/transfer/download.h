@@ -16,6 +16,7 @@
 #include "transfer/context.h"
 #include "transfer/pacing.h"
 #include "transfer/picker.h"
+#include "transfer/preemption.h"
 #include "transfer/requests.h"
 #include "transfer/second_copies.h"
 #include "transfer/swarm.h"
@@ -144,11 +145,14 @@ class Download {
 
     // download_sources.cc
     void dial(Instant now, Outbox& out);
+    void on_dialled(const NodeId& node, bool as_newcomer, Outbox& out);
+    void make_place_for(Instant now, const NodeId& newcomer, Outbox& out);
+    void on_no_place(Instant now, const NodeId& at, const wire::Busy& message, Outbox& out);
     /// It is alive: its neighbours get the chunks first, and pass them on.
     void on_no_place_at_whole_copy(Instant now);
     /// With many blobs that may be a full uplink, on which TCP waits longer and longer.
     void on_no_answer_of_whole_copy();
-    void greet(const NodeId& node, Outbox& out);
+    void greet(const NodeId& node, Outbox& out, bool as_newcomer = false);
     void assume_whole(const NodeId& node, Neighbour& neighbour);
     void remove_neighbour(Instant now, const NodeId& node, Duration back_off, Outbox& out);
     /// Its link broke, or it does not answer.
@@ -308,6 +312,7 @@ class Download {
     ChainTrust trust_;
     ChunkPicker picker_;
     Swarm swarm_;
+    Preemption preemption_;
     Requests requests_;
     Pacing pacing_;
     SecondCopies second_copies_;

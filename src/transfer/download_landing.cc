@@ -74,8 +74,11 @@ bool Download::on_chunk(Instant now, const NodeId& from, RequestId id, const Chu
             if (request->at_peer) on_sample(now, *request);
             credit(now, from, end);
             swarm_.note(from, Said::answers);
-            // Whatever it withdrew before, it goes by these links now. A fetcher's may part from them further on.
-            if (Neighbour* giver = swarm_.find(from); giver != nullptr && !giver->first_hand) giver->withdrew = false;
+            if (Neighbour* giver = swarm_.find(from)) {
+                giver->gave_chunk = true;
+                // Whatever it withdrew before, it goes by these links now. A fetcher's may part from them further on.
+                if (!giver->first_hand) giver->withdrew = false;
+            }
             requests_.remove(context_, id);
             on_stored(now, from, chunk, out);
             break;

@@ -33,7 +33,9 @@ void Download::on_interest(Instant now, const NodeId& from, const wire::Interest
     if (over_) return;
     if (size_ && message.size != 0 && message.size != *size_) return;  // see on_map()
     const bool known = swarm_.find(from) != nullptr;
-    if (context_.peer(from).quarantined(now) || !swarm_.let_in(now, from, context_)) {
+    const bool shunned = context_.peer(from).quarantined(now);
+    if (message.newcomer && !shunned) make_place_for(now, from, out);
+    if (shunned || !swarm_.let_in(now, from, context_)) {
         context_.send(out, from, wire::Busy{0, digest_, others_with(grid_.count(), from)});
         return;
     }

@@ -66,16 +66,7 @@ FetchChunk Download::order_for(const Request& request) const {
 void Download::on_busy(Instant now, const NodeId& from, const wire::Busy& message, Outbox& out) {
     if (over_) return;
     on_others(message.try_instead);
-    if (message.request == 0) {
-        const Neighbour* neighbour = swarm_.find(from);
-        if (neighbour != nullptr && neighbour->dialled) {
-            if (message.whole) on_no_place_at_whole_copy(now);
-            swarm_.note(from, Said::busy);
-            swarm_.on_no_place(now);
-            remove_neighbour(now, from, kRedial, out);
-        }
-        return;
-    }
+    if (message.request == 0) return on_no_place(now, from, message, out);
     const Request* request = requests_.find(from, message.request);
     if (request == nullptr) return;
     swarm_.note(from, Said::busy);

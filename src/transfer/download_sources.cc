@@ -69,11 +69,36 @@ void Download::dial(Instant now, Outbox& out) {
     if (!source_in_sight_ && now >= alive_at_ + kDialWholeCopyAfter) {
         if (const auto node = swarm_.dial_whole_copy(now, context_)) nodes.push_back(*node);
     }
-    for (const NodeId& node : nodes) {
-        Neighbour& neighbour = *swarm_.find(node);
-        if (size_) neighbour.has = ChunkMap(grid_.count());
-        greet(node, out);
-        if (size_ && grid_.count() == 1) assume_whole(node, neighbour);
+    // A blob that passes through is given to nobody: the displaced would get nothing here.
+    for (const NodeId& node : nodes) on_dialled(node, window_ == 0 && preemption_.claim(node, swarm_, context_), out);
+}
+
+void Download::on_dialled(const NodeId& node, bool as_newcomer, Outbox& out) {
+    Neighbour& neighbour = *swarm_.find(node);
+    if (size_) neighbour.has = ChunkMap(grid_.count());
+    greet(node, out, as_newcomer);
+    if (size_ && grid_.count() == 1) assume_whole(node, neighbour);
+}
+
+void Download::make_place_for(Instant now, const NodeId& newcomer, Outbox& out) {
+    if (upstream_chunks_ > 0) return;  // everybody dials a fetcher, and its neighbours have offers open
+    const auto displaced = Preemption::displaced_by(newcomer, swarm_, context_);
+    if (!displaced || kept_apart(*displaced) != nullptr) return;  // that one may have the true chain
+    remove_neighbour(now, *displaced, kRedial, out);
+    context_.send(out, *displaced, wire::Busy{0, digest_, {newcomer}});
+}
+
+void Download::on_no_place(Instant now, const NodeId& at, const wire::Busy& message, Outbox& out) {
+    const Neighbour* neighbour = swarm_.find(at);
+    if (neighbour == nullptr || !neighbour->dialled) return;
+    const bool displaced = neighbour->answered && message.try_instead.size() == 1;
+    if (message.whole) on_no_place_at_whole_copy(now);
+    swarm_.note(at, Said::busy);
+    remove_neighbour(now, at, kRedial, out);
+    if (displaced && swarm_.dial_this(now, message.try_instead.front(), context_)) {
+        on_dialled(message.try_instead.front(), false, out);
+    } else {
+        swarm_.on_no_place(now);
     }
 }
 
@@ -99,8 +124,9 @@ void Download::assume_whole(const NodeId& node, Neighbour& neighbour) {
     picker_.on_map(neighbour.has);
 }
 
-void Download::greet(const NodeId& node, Outbox& out) {
-    context_.send(out, node, wire::Interest{digest_, size_.value_or(0), swarm_.seeds(), swarm_.place_of(node)});
+void Download::greet(const NodeId& node, Outbox& out, bool as_newcomer) {
+    context_.send(out, node,
+                  wire::Interest{digest_, size_.value_or(0), swarm_.seeds(), swarm_.place_of(node), as_newcomer});
     if (size_ && opened_ && window_ == 0 && have_.set_count() != 0) send_map(node, out);
 }
 

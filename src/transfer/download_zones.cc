@@ -11,8 +11,8 @@ constexpr Duration kDivideEvery = 250ms;  // and at once when another holder is 
 constexpr Duration kPatienceMin = 500ms;
 constexpr int kSpreadWithin = 8;  // tau: from the node that fetched a chunk to a neighbour of this one
 constexpr int kCrossWithin = 3;   // times what a chunk from there takes
-/// Times. Gateways are mostly neighbours of each other, and one that looks too soon has one chunk cross twice, not all.
-constexpr int kGatewaysSooner = 3;
+/// Times. A gateway that looks too soon has one chunk cross twice, not all.
+constexpr int kGatewaysSooner = 2;
 
 }  // namespace
 

@@ -52,6 +52,9 @@ struct Options {
 
     /// Of the chunks that arrive: no more are asked for than it allows. May be none.
     std::shared_ptr<Pacer> receiving{};
+
+    /// Of a download, for those that dial it.
+    [[nodiscard]] std::size_t places() const { return neighbours_max > dial ? neighbours_max - dial : 0; }
 };
 
 }  // namespace fastreg::transfer

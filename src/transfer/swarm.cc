@@ -54,9 +54,7 @@ std::vector<NodeId> Swarm::dial(Instant now, Context& context) {
     std::size_t seeds = 0;
     for (const auto& [node, neighbour] : neighbours_) seeds += neighbour.complete ? 1 : 0;
     for (auto& [node, candidate] : candidates_) {
-        if (candidate.banned || now < candidate.not_before || neighbours_.contains(node)) continue;
-        // Looked at each time: another download may absolve it.
-        if (const Peer* peer = context.find_peer(node); peer && peer->quarantined(now)) continue;
+        if (!may_dial(now, node, candidate, context)) continue;
         const bool near = context.near(node);
         Rank rank = near ? Rank::near : candidate.complete ? Rank::far_seed : Rank::far;
         if (candidate.complete && near && seeds < kSeedsDialled) {
@@ -98,6 +96,21 @@ std::optional<NodeId> Swarm::dial_whole_copy(Instant now, Context& context) {
     return node;
 }
 
+bool Swarm::dial_this(Instant now, const NodeId& node, const Context& context) {
+    const auto candidate = candidates_.find(node);
+    if (candidate == candidates_.end() || !may_dial(now, node, candidate->second, context)) return false;
+    if (dialled() >= context.options.dial + kSeedsDialled) return false;
+    add_dialled(now, node, context);
+    return true;
+}
+
+bool Swarm::may_dial(Instant now, const NodeId& node, const Candidate& candidate, const Context& context) const {
+    if (candidate.banned || now < candidate.not_before || neighbours_.contains(node)) return false;
+    // Looked at each time: another download may absolve it.
+    const Peer* peer = context.find_peer(node);
+    return peer == nullptr || !peer->quarantined(now);
+}
+
 void Swarm::add_dialled(Instant now, const NodeId& node, const Context& context) {
     Neighbour& neighbour = neighbours_[node];
     neighbour.since = now;
@@ -118,11 +131,8 @@ std::optional<NodeId> Swarm::distant_seed(Instant now, Context& context) const {
 }
 
 bool Swarm::let_in(Instant now, const NodeId& node, const Context& context) {
-    const Options& options = context.options;
     if (neighbours_.contains(node)) return true;
-    if (banned(node)) return false;
-    const std::size_t let_in = neighbours_.size() - dialled();
-    if (let_in >= options.neighbours_max - std::min(options.dial, options.neighbours_max)) return false;
+    if (banned(node) || !has_place(context.options)) return false;
     neighbours_[node].since = now;
     neighbours_[node].far = !context.near(node);
     on_candidate(node, false);
@@ -193,6 +203,12 @@ Neighbour* Swarm::find(const NodeId& node) {
 bool Swarm::banned(const NodeId& node) const {
     const auto it = candidates_.find(node);
     return it != candidates_.end() && it->second.banned;
+}
+
+bool Swarm::is_new(const NodeId& node) const {
+    const auto it = candidates_.find(node);
+    if (it == candidates_.end()) return candidates_.size() < kCandidatesMax;
+    return !neighbours_.contains(node) && !it->second.banned && it->second.failures == 0;
 }
 
 bool Swarm::listed_complete(const NodeId& node) const {

@@ -25,6 +25,7 @@ struct Neighbour {
     bool complete = false;
     bool offering = false;  // pull only what it offers
     bool first_hand = false;
+    bool gave_chunk = false;  // that held
     std::vector<ChunkIndex> offered;
     Instant quiet_since;    // its last offer or map
     // The chain.
@@ -51,6 +52,8 @@ class Swarm {
     [[nodiscard]] std::vector<NodeId> dial(Instant now, Context& context);
     /// One more, whatever its back-off: up to two beyond the limits, and one a second at most.
     [[nodiscard]] std::optional<NodeId> dial_whole_copy(Instant now, Context& context);
+    /// That candidate, also up to two beyond the limits; false when it is not to be dialled now.
+    [[nodiscard]] bool dial_this(Instant now, const NodeId& node, const Context& context);
     /// A whole copy that had no place for a neighbour, and may be asked for a chunk all the same.
     [[nodiscard]] std::optional<NodeId> distant_seed(Instant now, Context& context) const;
     /// A node that asked to be a neighbour; false when there is no room.
@@ -75,6 +78,12 @@ class Swarm {
     [[nodiscard]] std::map<NodeId, Neighbour>& all() { return neighbours_; }
     [[nodiscard]] const std::map<NodeId, Neighbour>& all() const { return neighbours_; }
     [[nodiscard]] bool banned(const NodeId& node) const;
+    /// It never was a neighbour, nor dialled; and there is room to remember it.
+    [[nodiscard]] bool is_new(const NodeId& node) const;
+    /// For one more that dials this node.
+    [[nodiscard]] bool has_place(const Options& options) const {
+        return neighbours_.size() - dialled() < options.places();
+    }
     /// The directory said that it has the whole blob.
     [[nodiscard]] bool listed_complete(const NodeId& node) const;
     /// It is listed_complete(), and was neither lost nor mute when it was last dialled.
@@ -106,6 +115,8 @@ class Swarm {
         Said said = Said::not_asked;
         bool named = true;  // by somebody, or by its own map
     };
+    [[nodiscard]] bool may_dial(Instant now, const NodeId& node, const Candidate& candidate,
+                                const Context& context) const;
     void add_dialled(Instant now, const NodeId& node, const Context& context);
     [[nodiscard]] std::size_t dialled() const;
     [[nodiscard]] bool is_seed(const NodeId& node, const Candidate& candidate) const;

@@ -29,6 +29,7 @@ enum Key : int {
     kIndices = 15,
     kLinks = 16,
     kPlace = 17,
+    kNewcomer = 18,
 };
 
 constexpr std::uint64_t kLinksMax = std::uint64_t{kChunkCountMax} * 64;
@@ -89,6 +90,7 @@ struct TransferEncoder {
         if (m.size != 0) w.put(kSize, m.size);
         w.put(kSeeds, std::uint64_t{m.seeds});
         if (m.place != 0) w.put(kPlace, std::uint64_t{m.place});
+        if (m.newcomer) w.put_bool(kNewcomer, true);
         return frame(TransferType::interest, 0, w);
     }
     Frame operator()(const Map& m) const {
@@ -232,6 +234,7 @@ Interest read_interest(MapReader& r) {
     m.size = size_in(r);
     m.seeds = number32(r, kSeeds, UINT32_MAX);
     m.place = number32(r, kPlace, UINT32_MAX);
+    m.newcomer = r.boolean(kNewcomer);
     return m;
 }
 

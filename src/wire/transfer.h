@@ -72,7 +72,8 @@ struct Cancel {
     bool operator==(const Cancel&) const = default;
 };
 
-/// Not now. With request 0: no room for another neighbour of this blob.
+/// Not now. With request 0: no room for another neighbour of this blob; or, to a neighbour, its place has gone to the
+/// one node that is named.
 struct Busy {
     RequestId request = 0;
     Digest digest;
@@ -95,6 +96,7 @@ struct Interest {
     std::uint64_t size = 0;   // 0: not known yet
     std::uint32_t seeds = 0;  // complete holders the sender knows of
     std::uint32_t place = 0;  // the receiver's among them, by node id
+    bool newcomer = false;    // to a large swarm: a downloader without a place may give it that of another
     bool operator==(const Interest&) const = default;
 };
 

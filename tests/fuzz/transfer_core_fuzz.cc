@@ -56,9 +56,11 @@ wire::TransferMessage message_from(Script& script) {
     switch (kind % 12) {
         case 0: return wire::GetChunk{a, digest, size_of(b), static_cast<ChunkIndex>(b % 14), a % 2 == 0};
         case 1: return wire::Cancel{a};
-        case 2: return wire::Busy{a, digest, {node_of(b), node_of(a)}};
+        case 2:
+            if (b >= 128) return wire::Busy{a, digest, {node_of(b)}};
+            return wire::Busy{a, digest, {node_of(b), node_of(a)}};
         case 3: return wire::NotHere{a, digest, b % 2 == 0};
-        case 4: return wire::Interest{digest, b % 3 == 0 ? 0 : size_of(b), a % 3U};
+        case 4: return wire::Interest{digest, b % 3 == 0 ? 0 : size_of(b), a % 3U, 0, a % 2 == 0};
         case 5:
         case 6: {
             wire::Map map;

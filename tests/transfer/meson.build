@@ -20,6 +20,7 @@ test('transfer', executable(
   'patience_test.cc',
   'peer_test.cc',
   'picker_test.cc',
+  'preemption_test.cc',
   'second_copies_test.cc',
   'send_window_test.cc',
   'serving_test.cc',

@@ -62,6 +62,7 @@ TEST_CASE("every transfer message comes back as it was sent") {
     comes_back(Interest{some_digest(), 0, 1});
     comes_back(Interest{some_digest(HashAlg::sha512), kSize, 50});
     comes_back(Interest{some_digest(), kSize, 3, 2});
+    comes_back(Interest{some_digest(), kSize, 3, 2, true});
     comes_back(Map{some_digest(), kSize, false, false, true, some});
     comes_back(Map{some_digest(), kSize, false, true, false, some, {seed_node(1), seed_node(2)}});
     comes_back(Map{some_digest(), kSize, true, true, false, ChunkMap(grid.count(), true)});
