@@ -153,7 +153,7 @@ class Download {
     /// With many blobs that may be a full uplink, on which TCP waits longer and longer.
     void on_no_answer_of_whole_copy();
     void greet(const NodeId& node, Outbox& out, bool as_newcomer = false);
-    void assume_whole(const NodeId& node, Neighbour& neighbour);
+    void assume_whole(Neighbour& neighbour);
     void remove_neighbour(Instant now, const NodeId& node, Duration back_off, Outbox& out);
     /// Its link broke, or it does not answer.
     void lose_neighbour(Instant now, const NodeId& node, Outbox& out);
@@ -282,6 +282,7 @@ class Download {
     bool stays_apart(const NodeId& from, const wire::Map& map, Outbox& out);
     bool ask_trial(Instant now, Outbox& out);
     void on_trial(Instant now, const NodeId& from, ChunkIndex chunk, bool held, Outbox& out);
+    void take_back(const NodeId& whole_copy, Outbox& out);
     bool ask_deciding(Instant now, const std::vector<Choice>& peers, Outbox& out);
     void end_dissent(Outbox& out);
 

@@ -117,7 +117,16 @@ void Download::on_trial(Instant now, const NodeId& from, ChunkIndex chunk, bool 
     if (givers.size() == 1 && givers.begin()->second && (giver == nullptr || giver->had_all)) {
         blame(now, givers.begin()->first, "gave a chain that does not lead to the digest", out);
     }
+    if (swarm_.dial_this(now, from, context_)) take_back(from, out);
     if (Neighbour* neighbour = swarm_.find(from)) ask_chain_of(now, from, *neighbour, out);
+}
+
+/// It was shunned, and its place given away; but all other neighbours may be deceived.
+void Download::take_back(const NodeId& whole_copy, Outbox& out) {
+    Neighbour& neighbour = *swarm_.find(whole_copy);
+    neighbour.won_trial = neighbour.had_all = true;
+    greet(whole_copy, out);
+    assume_whole(neighbour);
 }
 
 /// By the own links, before its turn: those that go by the other chain can then have their trial.

@@ -77,7 +77,9 @@ void Download::on_dialled(const NodeId& node, bool as_newcomer, Outbox& out) {
     Neighbour& neighbour = *swarm_.find(node);
     if (size_) neighbour.has = ChunkMap(grid_.count());
     greet(node, out, as_newcomer);
-    if (size_ && grid_.count() == 1) assume_whole(node, neighbour);
+    // A blob of one chunk: ask at once, the map would cost a round trip. A wrong guess costs a NotHere.
+    // Not of one that was out of reach: each guess would count as a source, and the download never be given up.
+    if (size_ && grid_.count() == 1 && swarm_.likely_complete(node)) assume_whole(neighbour);
 }
 
 void Download::make_place_for(Instant now, const NodeId& newcomer, Outbox& out) {
@@ -90,7 +92,7 @@ void Download::make_place_for(Instant now, const NodeId& newcomer, Outbox& out) 
 
 void Download::on_no_place(Instant now, const NodeId& at, const wire::Busy& message, Outbox& out) {
     const Neighbour* neighbour = swarm_.find(at);
-    if (neighbour == nullptr || !neighbour->dialled) return;
+    if (neighbour == nullptr || !neighbour->dialled || neighbour->won_trial) return;
     const bool displaced = neighbour->answered && message.try_instead.size() == 1;
     if (message.whole) on_no_place_at_whole_copy(now);
     swarm_.note(at, Said::busy);
@@ -114,13 +116,10 @@ void Download::on_no_answer_of_whole_copy() {
     not_given_up_before_ = std::max(not_given_up_before_, alive_at_ + usual + for_others);
 }
 
-void Download::assume_whole(const NodeId& node, Neighbour& neighbour) {
-    // A blob of one chunk: ask at once, the map would cost a round trip. A wrong guess costs a NotHere.
-    // Not of one that was out of reach: each guess would count as a source, and the download never be given up.
-    if (!swarm_.likely_complete(node)) return;
+void Download::assume_whole(Neighbour& neighbour) {
     neighbour.answered = true;
     neighbour.complete = true;
-    neighbour.has.set_all();
+    neighbour.has = ChunkMap(grid_.count(), true);
     picker_.on_map(neighbour.has);
 }
 

@@ -34,6 +34,7 @@ struct Neighbour {
     Instant chain_retry{};
     Duration chain_backoff{};
     bool withdrew = false;  // chunks, and may go by other links since
+    bool won_trial = false;  // as a whole copy: it stays a source though it has no place for this node
     bool had_all = false;   // by its word: then it has no excuse for its links
 
     [[nodiscard]] bool authority() const { return complete || first_hand; }

@@ -99,8 +99,9 @@ TEST_CASE("who passed a forged chain on is asked for its links again once it has
     rig.arrive(rig.all<FetchChunk>().back(), ChunkOutcome::bad_link);
     rig.answer_chain(1, links);
     REQUIRE(rig.all<FetchChunk>().back().trial);
-    rig.arrive(rig.all<FetchChunk>().back());
+    const FetchChunk trial = rig.all<FetchChunk>().back();
     rig.out.clear();
+    rig.arrive(trial);
     rig.source(1);
     rig.answer_chain(1, links);
     rig.finish();

@@ -155,3 +155,23 @@ TEST_CASE("a node that fails its trial takes no true chain away, and is named") 
     rig.to_the_end();
     CHECK(rig.named() == std::vector{node(2)});
 }
+
+TEST_CASE("the whole copy that wins a trial is a source again, though its place has gone to another") {
+    // Its neighbours were all deceived: a node asked them for the true links, round and round, for more than a second.
+    Dissent rig(Deceived::we);
+    rig.source(3);
+    const FetchChunk first = rig.asked_of(3).at(0);
+    rig.arrive(first, ChunkOutcome::bad_link);
+    for (unsigned n = 10; n < 60; ++n) rig.core.on_holder(rig.now, rig.digest, {node(n), true}, rig.out);
+    rig.answer_chain(3, rig.truth);
+    const FetchChunk trial = rig.asked_of(3).back();
+    REQUIRE(trial.trial);
+    rig.out.clear();
+    rig.arrive(trial);
+    SUBCASE("it has a place") { rig.map(3, rig.grid.blob_size()); }
+    SUBCASE("it has none") { rig.core.on_message(rig.now, node(3), wire::Busy{0, rig.digest, {}, true}, rig.out); }
+    rig.answer_chain(3, rig.truth);
+    rig.finish();
+    CHECK(rig.all<Completed>().size() == 1);
+    CHECK(rig.named() == std::vector{node(1)});
+}
