@@ -7,11 +7,13 @@ namespace {
 
 constexpr std::uint32_t kSharesMax = 64;  // of a blob's chunks, each offered by one whole copy; or by several
 constexpr ChunkIndex kLate = 16;          // chunks of each holder: readers wait for the first one that is missing
+constexpr std::size_t kEnoughCopies = 6;  // or at a quarter of the takers
 
 }  // namespace
 
 void FirstCopies::begin_pass() {
     given_ = ChunkMap(given_.count());
+    settled_ = given_;
     copies_.assign(given_.count(), 0);
 }
 
@@ -52,11 +54,18 @@ void FirstCopies::on_copy(ChunkIndex chunk, std::size_t takers, ChunkIndex of_ta
 
 /// It may never have left this node: what a deceived one had of it was forged.
 void FirstCopies::on_copy_gone(ChunkIndex chunk) {
+    settled_.clear(chunk);
     if (copies_[chunk] > 0 && --copies_[chunk] == 0) given_.clear(chunk);
 }
 
 void FirstCopies::on_not_taken(ChunkIndex chunk) {
+    settled_.clear(chunk);
     if (copies_[chunk] == 0) given_.clear(chunk);
+}
+
+void FirstCopies::watch(Instant now, ChunkIndex chunk, const NodeId& taker) {
+    watched_.push_back({chunk, taker, now});
+    if (copies_[chunk] <= 2) settled_.clear(chunk);  // both may be at liars
 }
 
 void FirstCopies::on_given_again(ChunkIndex chunk, Keepers& keepers) {
@@ -99,6 +108,18 @@ std::optional<ChunkIndex> FirstCopies::next_new(const ChunkMap& here, const Chun
         other = i;
     }
     return other;
+}
+
+std::optional<ChunkIndex> FirstCopies::next_scarce(const ChunkMap& has, std::size_t takers) {
+    const std::size_t enough = std::min(kEnoughCopies, takers / 4);
+    if (enough < 2) return {};  // so few can all be served at once
+    for (ChunkIndex i = settled_.first_missing(); i < settled_.count(); i = settled_.first_missing(i + 1)) {
+        const bool scarce = copies_[i] < enough;
+        if (scarce && has.has(i)) continue;
+        settled_.set(i);
+        if (scarce) return i;
+    }
+    return {};
 }
 
 bool FirstCopies::taken_after(ChunkIndex chunk, Instant when) const {

@@ -1,6 +1,6 @@
 // Which chunk of a blob its first source offers next: each one once, in index order; of several whole copies each its
-// own share first; and again what its first taker has not passed on. The rules are in docs/PROTOCOL.md, "Transfer".
-// "Takers" are the nodes that download the blob from here. A value.
+// own share first; again what its first taker has not passed on; and at the end once more what few have. The rules are
+// in docs/PROTOCOL.md, "Transfer". "Takers" are the nodes that download the blob from here. A value.
 #pragma once
 
 #include <cstdint>
@@ -40,13 +40,16 @@ class FirstCopies {
     /// Its offer came to nothing.
     void on_not_taken(ChunkIndex chunk);
     /// That node has it first, or will soon.
-    void watch(Instant now, ChunkIndex chunk, const NodeId& taker) { watched_.push_back({chunk, taker, now}); }
+    void watch(Instant now, ChunkIndex chunk, const NodeId& taker);
     /// Its second copy goes out from here, and must not count as passed on by who had the first.
     void on_given_again(ChunkIndex chunk, Keepers& keepers);
 
     /// For a taker that `has` some, of those that are `here`. `pass_on_within`: see OfferPace.
     [[nodiscard]] std::optional<ChunkIndex> next(Instant now, const ChunkMap& here, const ChunkMap& has,
                                                  std::optional<Duration> pass_on_within, Keepers& keepers);
+    /// When there is nothing else to send: the first that few of so many takers have, once unless a copy goes or it
+    /// has two at most. Those few may be mute or gone, and at the end all would queue here for it.
+    [[nodiscard]] std::optional<ChunkIndex> next_scarce(const ChunkMap& has, std::size_t takers);
 
     [[nodiscard]] bool all_given() const { return given_.full(); }
     [[nodiscard]] unsigned copies(ChunkIndex chunk) const { return copies_[chunk]; }
@@ -68,6 +71,7 @@ class FirstCopies {
     std::uint32_t seeds_ = 1;
     std::uint32_t place_ = 0;
     ChunkMap given_;
+    ChunkMap settled_;                   // by next_scarce(): given once more, or found at many
     std::vector<std::uint16_t> copies_;  // among the takers
     std::deque<Taken> watched_;          // served, and maybe never passed on
 };

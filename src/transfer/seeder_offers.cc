@@ -142,7 +142,11 @@ bool Seeder::offer_one(Instant now, const Digest& digest, Seed& seed, Outbox& ou
         const auto to = next_leech(now, seed);
         if (to == seed.leeches.end()) break;
         last_offered_ = to->first;
-        const auto chunk = seed.first_copies.next(now, seed.here, to->second.has, pace_.pass_on_within(), keepers_);
+        const ChunkMap& has = to->second.has;
+        auto chunk = seed.first_copies.next(now, seed.here, has, pace_.pass_on_within(), keepers_);
+        if (!chunk && seed.here.full() && all_offered(seed) && context_.near(to->first)) {
+            chunk = seed.first_copies.next_scarce(has, seed.leeches.size());
+        }
         if (!chunk) continue;
         open_offer(now, seed, to->first, to->second, *chunk, false);
         context_.send(out, to->first, wire::Offer{digest, seed.grid.blob_size(), *chunk});

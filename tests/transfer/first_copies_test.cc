@@ -107,4 +107,32 @@ TEST_CASE_FIXTURE(Pass, "what its first taker does not pass on in time goes to a
     CHECK_FALSE(keepers.contains(node(2)));
 }
 
+TEST_CASE_FIXTURE(Pass, "at the end, what less than a quarter of the takers have is offered once more") {
+    constexpr std::size_t kCrowd = 12;
+    for (const ChunkIndex chunk : offers()) {
+        for (int copy = chunk == 2 || chunk == 5 ? 1 : 0; copy < 3; ++copy) first.on_copy(chunk, kCrowd, 1);
+    }
+    CHECK_FALSE(first.next_scarce(has, 7));
+    has.set(2);
+    CHECK(first.next_scarce(has, kCrowd) == 5);
+    CHECK_FALSE(first.next_scarce(has, kCrowd));
+    has.clear(2);
+    CHECK(first.next_scarce(has, kCrowd) == 2);
+    first.on_not_taken(2);
+    CHECK(first.next_scarce(has, kCrowd) == 2);
+    first.on_copy_gone(6);
+    CHECK(first.next_scarce(has, kCrowd) == 6);
+    CHECK_FALSE(first.next_scarce(has, kCrowd));
+}
+TEST_CASE_FIXTURE(Pass, "at the end a chunk gets a third copy from here, and no fourth: two may both be at liars") {
+    constexpr std::size_t kCrowd = 24;
+    has.set_all();
+    has.clear(3);
+    for (unsigned taker = 1; taker <= 3; ++taker) {
+        CHECK(first.next_scarce(has, kCrowd) == 3);
+        taken(3, taker);
+    }
+    CHECK_FALSE(first.next_scarce(has, kCrowd));
+}
+
 }  // namespace fastreg::transfer

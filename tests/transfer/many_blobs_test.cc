@@ -83,8 +83,9 @@ TEST_CASE("the blobs of an image take turns at a few offers") {
         CHECK(rig.open() <= 32);
         take_turn();
     }
-    CHECK(rig.open() == 0);
     for (const auto& [digest, count] : chunks) CHECK(count == 8);
+    for (int scarce = 0; scarce < 2 * 8 && rig.open() > 0; ++scarce) take_turn();  // the last ones, twice at most
+    CHECK(rig.open() == 0);
 }
 
 TEST_CASE("a blob that waits for its turn gives no chunk out of turn") {

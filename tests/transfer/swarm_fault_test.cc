@@ -459,3 +459,21 @@ TEST_CASE("a crowd of a blob with one chunk needs no map and no chain") {
     for (std::size_t n = 1; n <= 3; ++n) CHECK(sim.outcome(n).completed);
     CHECK(sim.ratios().max <= 3.2);
 }
+
+TEST_CASE("no node stands at the end for chunks that liars had first" * doctest::test_suite("long")) {
+    // All queued at the source for them, when it had stopped to offer. At half this rate some still stand too long.
+    for (std::uint64_t seed = 1; seed <= 10; ++seed) {
+        CAPTURE(seed);
+        SimOptions options = small(24, 48, seed);
+        options.blob_time = 48 * 53ms;  // 20 Mbit/s
+        SwarmSim sim(options);
+        sim.make_complete(1);
+        sim.fault(1).forged_chain = sim.fault(2).bad_chunks = sim.fault(3).silent = true;
+        for (std::size_t n = 2; n <= 24; ++n) sim.add_reader(n);
+        sim.run(60s);
+        for (std::size_t n = 4; n <= 24; ++n) {
+            REQUIRE(sim.outcome(n).completed);
+            CHECK(millis_of(sim.outcome(n).stall) <= 500);
+        }
+    }
+}
