@@ -228,17 +228,17 @@ TEST_CASE("a fetcher that waits for its registry has four copies under way at mo
         rig.core.on_message(rig.now, asker, get, rig.out);
         return rig.all<ServeChunk>().size() == 1;
     };
-    SUBCASE("the first one among them") {
-        for (std::size_t i = 0; i < 3; ++i) CHECK(served(others[i]));
-        CHECK_FALSE(served(others[3]));
+    SUBCASE("when the first one has arrived: beside them it took eight chunk times") {
+        CHECK_FALSE(served(others[0]));
         rig.take(first, 0);
-        CHECK(served(others[3]));
+        for (std::size_t i = 0; i < 4; ++i) CHECK(served(others[i]));
         CHECK_FALSE(served(others[4]));
     }
     SUBCASE("one for each") {
         rig.comes(1);
         const NodeId second = rig.sent<wire::Offer>().at(0).first;
-        CHECK_FALSE(served(first, 1));
+        rig.take(first, 0);
+        rig.take(second, 1);
         std::erase(others, second);
         CHECK(served(others[0], 0));
         CHECK_FALSE(served(others[0], 1));
