@@ -35,7 +35,6 @@ Request& Download::begin_request(Instant now, const NodeId& node, ChunkIndex chu
 
 bool Download::is_urgent(const Request& request) const {
     const auto source = swarm_.all().find(request.from);
-    const auto is_coming = [](const Request& other) { return other.at_peer && !other.abandoned && other.got > 0; };
     const Urgency urgency{
         .awaited = std::ranges::count(heads(), request.chunk) > 0,
         .source_offers = source == swarm_.all().end() || source->second.offering,  // or had no place for this node
@@ -43,8 +42,7 @@ bool Download::is_urgent(const Request& request) const {
         .downloaders = swarm_.downloaders(),
         .age = request.sent - since_,
         .tau = pacing_.measured() ? pacing_.tau() : Duration{},
-        .stood = std::ranges::any_of(requests_.all(), is_coming) ? Duration{}
-                                                                 : context_.standstill.stood(request.sent)};
+        .stood = requests_.any_half_way() ? Duration{} : context_.standstill.stood(request.sent)};
     return urgency.is_urgent();
 }
 
@@ -73,14 +71,16 @@ void Download::on_busy(Instant now, const NodeId& from, const wire::Busy& messag
     Peer& peer = context_.peer(from);
     peer.on_round_trip(now - request->sent);
     // A source that offers is alive: asked again at once by all who wait, it would send refusals and nothing else.
-    if (const Neighbour* source = swarm_.find(from); source != nullptr && source->offering) {
+    const Neighbour* source = swarm_.find(from);
+    const bool offers = source != nullptr && source->offering;
+    if (offers) {
         peer.on_refusal(now);
     } else if (request->extra) {
         context_.standstill.on_refused();
     }
     pacing_.on_busy();
-    const Duration pause = pacing_.tau().count() > 0 ? pacing_.tau() / 2 : Duration(10ms);
-    peer.avoid(now + std::clamp<Duration>(pause, 200us, 500ms));
+    const bool other_blobs_come = context_.in_flight > requests_.counted();
+    peer.avoid(now + pacing_.pause_after_busy(!offers && !requests_.any_half_way() && !other_blobs_come));
     end_request(message.request);
 }
 

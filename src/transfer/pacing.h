@@ -45,6 +45,12 @@ class Pacing {
         return std::min({std::max(tau_ / 4, kBatchShort), tau_, options.have_batch_max});
     }
 
+    /// How long a peer that said Busy is left alone. `in_a_hurry`: this node stands still until it has a slot there.
+    [[nodiscard]] Duration pause_after_busy(bool in_a_hurry) const {
+        const Duration pause = tau().count() > 0 ? tau() / 2 : Duration(10ms);
+        return std::clamp<Duration>(pause, 200us, in_a_hurry ? 30ms : 500ms);
+    }
+
     /// False: staleness and end-game wait until something arrived.
     [[nodiscard]] bool measured() const { return tau_.count() != 0; }
     [[nodiscard]] Duration tau() const { return measured() ? tau_ : guess_; }

@@ -75,6 +75,10 @@ bool Requests::stale_at(const NodeId& from) const {
     return std::ranges::any_of(all_, [&](const Request& r) { return r.stale && r.from == from; });
 }
 
+bool Requests::any_half_way() const {
+    return std::ranges::any_of(all_, [](const Request& r) { return r.at_peer && !r.abandoned && r.got > 0; });
+}
+
 std::size_t Requests::counted() const { return as_count(std::ranges::count(all_, true, &Request::counted)); }
 
 std::size_t Requests::landed_count() const {

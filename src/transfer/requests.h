@@ -49,6 +49,8 @@ class Requests {
     [[nodiscard]] Instant last_sent(ChunkIndex chunk) const;
     [[nodiscard]] bool asked(const NodeId& from, ChunkIndex chunk) const;
     [[nodiscard]] bool stale_at(const NodeId& from) const;
+    /// Some bytes of a chunk have come, and the rest is still expected.
+    [[nodiscard]] bool any_half_way() const;
     [[nodiscard]] std::size_t counted() const;
     [[nodiscard]] std::size_t landed_count() const;
 

@@ -250,4 +250,23 @@ TEST_CASE("of two that say they fetch, one that is always busy does not take all
     CHECK(asked == std::set{node(1), node(3)});
 }
 
+TEST_CASE("a busy peer is asked again after 30 ms by a node to which nothing else comes") {
+    // Half of tau is 200 ms on a slow link: two refusals in a row were a stall.
+    BehindFetcher rig;
+    Duration pause = 30ms;
+    SUBCASE("it stands") {}
+    SUBCASE("after half of tau, while another chunk comes") {
+        rig.gets(3, 2);
+        rig.core.on_bytes(rig.now, node(3), rig.all<FetchChunk>().back().request, 20'000);
+        pause = 50ms;
+    }
+    rig.gets(2, 1);
+    REQUIRE(rig.refused_after(1ms) == node(2));
+    rig.out.clear();
+    rig.wait(pause - 1ms);
+    CHECK(rig.all<FetchChunk>().empty());
+    rig.wait(2ms);
+    CHECK(rig.all<FetchChunk>().size() == 1);
+}
+
 }  // namespace fastreg::transfer
