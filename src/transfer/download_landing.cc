@@ -195,7 +195,10 @@ void Download::on_stored(Instant now, const NodeId& from, ChunkIndex chunk, Outb
         if (fresh_.empty()) fresh_since_ = now;
         fresh_.push_back(chunk);
         // Who has the first copy besides its source says so at once: all others wait for it. The rest may be batched.
-        if (picker_.copies(chunk) <= 1 && !context_.offering.contains(digest_)) flush_haves(out);
+        const auto gives_it = [&](const auto& one) {
+            return one.first != from && !one.second.offering && one.second.has.has(chunk);
+        };
+        if (std::ranges::none_of(swarm_.all(), gives_it) && !context_.offering.contains(digest_)) flush_haves(out);
         // A first source waits for it, and offers the next one.
         const Neighbour* source = swarm_.find(from);
         if (source != nullptr && source->offering) context_.send(out, from, wire::Have{digest_, {chunk}});

@@ -269,4 +269,12 @@ TEST_CASE("a busy peer is asked again after 30 ms by a node to which nothing els
     CHECK(rig.all<FetchChunk>().size() == 1);
 }
 
+TEST_CASE("a chunk is told of at once when its other holder only offers, as a fetcher that has stopped") {
+    BehindFetcher rig;
+    rig.gets(1, 1);
+    rig.comes_from(2, 1);
+    const auto told = rig.sent<wire::Have>();
+    CHECK(std::ranges::count(told, std::pair(node(3), wire::Have{rig.digest, {1}})) == 1);
+}
+
 }  // namespace fastreg::transfer
