@@ -15,6 +15,7 @@ enum class Ask {
     reader,    // what a reader is about to need
     rarest,    // or the first, while no neighbour downloads
     endgame,   // a second copy of one of the last
+    abroad,    // of another zone and another's share, by a gateway that stands still
     spare,     // of the node that fetches from a registry (fetcher_choice.h)
 };
 
@@ -32,7 +33,8 @@ struct AskOrder {
   private:
     // An offer before a reader: all nodes wait for that chunk, and one reader for the other. The fetcher last:
     // anybody can say that it is one, and two could turn a request away by turns.
-    static constexpr std::array kUsual{Ask::trial, Ask::offered, Ask::deciding, Ask::reader, Ask::rarest, Ask::spare};
+    static constexpr std::array kUsual{Ask::trial, Ask::offered, Ask::deciding, Ask::reader,
+                                       Ask::rarest, Ask::abroad, Ask::spare};
     // With no chunk open, looking at the offers only drops them.
     static constexpr std::array kEnd{Ask::trial, Ask::offered, Ask::endgame, Ask::spare};
     static constexpr std::array kPassing{Ask::trial, Ask::passing};

@@ -192,6 +192,9 @@ class Download {
     [[nodiscard]] Duration crossing_time() const;
     void look_abroad(Instant now);
     void note_late_chunks();
+    /// Never, but for a gateway that has had a chunk.
+    [[nodiscard]] Instant beyond_share_from() const;
+    bool ask_beyond_share(Instant now, const std::vector<Choice>& peers, Outbox& out);
     /// A neighbour in the own zone has it to give.
     [[nodiscard]] bool is_near(ChunkIndex chunk) const;
     /// The first missing chunk has been in another zone since the last look, and one request at a time to there would
@@ -331,6 +334,7 @@ class Download {
     // While a neighbour is in another zone.
     ZoneShare zone_share_;
     ZonePlace zone_place_;
+    bool gateway_ = false;
     Instant divided_at_{};
     std::size_t divided_among_ = 0;  // holders heard of by then
     struct Look {

@@ -90,6 +90,7 @@ bool Download::request_one(Instant now, Outbox& out) {
             case Ask::reader: return ask_window(now, peers(), out);
             case Ask::rarest: return !peers().empty() && ask_next(now, peers(), out);
             case Ask::endgame: return ask_endgame(now, peers(), out);
+            case Ask::abroad: return ask_beyond_share(now, peers(), out);
             case Ask::spare: return ask_fetcher(now, out);
         }
         return false;

@@ -78,6 +78,7 @@ void Download::plan_wake(Instant now) {
     if (trust_.whole() && !trust_.givers().empty()) at(stored_at_ + kChainPause);
     if (!trust_.whole()) at(links_due_);
     at(swarm_.next_dial(context_.options));
+    at(beyond_share_from());
     bool has_fetcher = false;
     for (const auto& [node, neighbour] : swarm_.all()) {
         has_fetcher = has_fetcher || is_fetcher_to_ask(neighbour);

@@ -28,12 +28,12 @@ void Download::share_with_zone(Instant now) {
     const Duration crossing = crossing_time();
     const std::vector<NodeId> others = swarm_.near_downloaders(context_);
     const bool by_place = zone_place_.counts(context_.near_members, others.size());
-    const bool gateway = by_place && zone_place_.lane();
+    gateway_ = by_place && zone_place_.lane();
     const Duration usual = pacing_.tau() * kSpreadWithin + crossing * kCrossWithin;
-    if (now >= abroad_.at + std::max(kPatienceMin, gateway ? usual / kGatewaysSooner : usual)) {
+    if (now >= abroad_.at + std::max(kPatienceMin, gateway_ ? usual / kGatewaysSooner : usual)) {
         if (!by_place) {
             if (faster_alone(now, crossing)) zone_share_.widen();
-        } else if (gateway) {
+        } else if (gateway_) {
             note_late_chunks();
         } else {
             zone_place_.on_look(have_.set_count() == abroad_.had && abroad_.chunks.has(have_.first_missing()));
@@ -75,6 +75,23 @@ void Download::note_late_chunks() {
     for (ChunkIndex i = have_.first_missing(); i < abroad_.own_front; i = have_.first_missing(i + 1)) {
         if (abroad_.chunks.has(i) && picker_.is_open(i) && !is_near(i)) zone_share_.on_late(i);
     }
+}
+
+Instant Download::beyond_share_from() const {
+    return gateway_ && pacing_.measured() ? context_.standstill.from(context_.silent_after()) : Instant::never();
+}
+
+/// Its whole zone may wait for the share of a gateway that is gone. They are few, and each asks for one at a time.
+bool Download::ask_beyond_share(Instant now, const std::vector<Choice>& peers, Outbox& out) {
+    if (now < beyond_share_from() || asked_abroad() > 0) return false;
+    for (const Choice& choice : peers) {
+        if (!choice.neighbour->far) continue;
+        const auto chunk = picker_.rarest(choice.neighbour->has, {0, trust_.usable_end()}, context_.rng);
+        if (!chunk || is_near(*chunk)) continue;
+        ask(now, *choice.node, *chunk, false, false, out);
+        return true;
+    }
+    return false;
 }
 
 bool Download::is_near(ChunkIndex chunk) const {

@@ -21,10 +21,12 @@ class Standstill {
 
     /// How long no byte has come.
     [[nodiscard]] Duration stood(Instant now) const { return now - moved_; }
+    /// When the node stands still, unless bytes come before.
+    [[nodiscard]] Instant from(Duration silent_after) const { return moved_ + silent_after / 2; }
     /// When a chunk that was last asked for at `sent` may be asked for again. The other two are of Patience.
     [[nodiscard]] Instant due(Instant sent, Duration silent_after, Duration usual_wait) const {
         const Duration each = std::max(silent_after / 4, usual_wait * 5 / 4);
-        return std::max(moved_ + silent_after / 2, std::max(sent, asked_) + each);
+        return std::max(from(silent_after), std::max(sent, asked_) + each);
     }
     /// The same when it was asked of a node that had been silent before: little speaks for an answer.
     [[nodiscard]] Instant due_if_doubtful(Instant sent, Duration silent_after) const {
@@ -33,7 +35,7 @@ class Standstill {
     /// When the node that gets a blob from its registry may be asked for a chunk that it has not offered. `sent`: when
     /// another one was last asked for that chunk, if any was.
     [[nodiscard]] Instant due_at_fetcher(Duration silent_after, Instant sent = {}) const {
-        return std::max(moved_ + silent_after / 2, std::max(sent, fetcher_asked_) + silent_after / 8);
+        return std::max(from(silent_after), std::max(sent, fetcher_asked_) + silent_after / 8);
     }
 
   private:

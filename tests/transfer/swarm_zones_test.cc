@@ -154,3 +154,26 @@ TEST_CASE("others fetch what the gateways of a large zone do not bring" * doctes
     CHECK(sim.ratios().max * seconds_of(sim.bound()) < seconds_of(sim.bound() + within));
     CHECK(sim.crossed() < 2);
 }
+
+TEST_CASE("a gateway that has stood for 200 ms asks for one chunk of another's share") {
+    // A whole zone stood for 800 ms, until the share of a dead gateway counted as late.
+    CoreRig rig(64);
+    for (unsigned n = 1; n <= 120; ++n) {
+        Member member;
+        member.id = node(n);
+        member.zone = n == 1 ? "there" : "z";
+        rig.core.on_member(rig.now, member, rig.out);
+    }
+    rig.start();
+    rig.core.on_holders(rig.now, rig.digest, {}, {{node(1), true}}, rig.out);  // the first of its zone
+    for (unsigned n = 2; n <= 30; ++n) rig.core.on_holder(rig.now, rig.digest, {node(n), false}, rig.out);
+    rig.map(1, rig.grid.blob_size());
+    rig.wait(50ms);
+    rig.finish();
+    REQUIRE(rig.all<Have>().size() < 16);
+    rig.out.clear();
+    rig.wait(199ms);
+    CHECK(rig.all<FetchChunk>().empty());
+    rig.wait(20ms);
+    CHECK(rig.all<FetchChunk>().size() == 1);
+}
