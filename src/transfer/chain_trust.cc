@@ -81,8 +81,10 @@ void ChainTrust::on_links(const NodeId& giver, bool authority, std::size_t offse
         claim->authority = true;
         claim->links.clear();  // these it had only heard itself; now it vouches for all, from the start
     }
-    if (offset != claim->links.size() || links.size() % link_ != 0) return;
-    if (offset + links.size() > whole_size_) return;
+    if (offset > claim->links.size() || offset % link_ != 0 || links.size() % link_ != 0) return;
+    const ByteView said = ByteView(claim->links).subspan(offset);  // unasked, while the question was on its way
+    if (offset + links.size() > whole_size_ || !starts_with(links, said)) return;
+    links = links.subspan(said.size());
     claim->links.insert(claim->links.end(), links.begin(), links.end());
     if (refuted(*claim) || (whole() && claim->links == adopted_)) claims_.erase(claim);
     adopt();

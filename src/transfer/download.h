@@ -66,7 +66,7 @@ class Download {
     void on_done(Instant now, const NodeId& from, Outbox& out);
     void on_busy(Instant now, const NodeId& from, const wire::Busy& message, Outbox& out);
     void on_not_here(Instant now, const NodeId& from, const wire::NotHere& message, Outbox& out);
-    void on_chain_request(const NodeId& from, const wire::ChainRequest& message, Outbox& out) const;
+    void on_chain_request(const NodeId& from, const wire::ChainRequest& message, Outbox& out);
     void on_chain_page(Instant now, const NodeId& from, const wire::ChainPage& message, Outbox& out);
     void on_node_gone(Instant now, const NodeId& node, Outbox& out);
     /// No byte for 400 ms: its chunks are open to others; one request stays as the probe.
@@ -170,6 +170,8 @@ class Download {
     void send_map_to_all(Outbox& out) const;
     [[nodiscard]] bool takes_offers(const Neighbour& neighbour) const;
     void decline_offers(const NodeId& node, Neighbour& neighbour, Outbox& out);
+    /// Never, while there is nothing to tell.
+    [[nodiscard]] Instant haves_due() const;
     void flush_haves(Outbox& out);
 
     // download_pick.cc
@@ -246,6 +248,10 @@ class Download {
     void on_sample(Instant now, const Request& request);
 
     // download_chain.cc
+    void add_new_links(Neighbour& to, wire::Have& have) const;
+    void take_new_links(Instant now, const NodeId& from, Neighbour& giver, const wire::Have& have);
+    /// `adopted`: bytes of links before that.
+    void on_links_given(Instant now, Neighbour& giver, std::size_t adopted);
     void ask_for_chain(Instant now, Outbox& out);
     /// It has a chunk beyond the adopted links.
     [[nodiscard]] bool has_more_links(const Neighbour& neighbour) const;
@@ -347,7 +353,7 @@ class Download {
     Look abroad_;
 
     std::vector<ChunkIndex> fresh_;  // verified, not yet announced
-    Instant fresh_since_ = Instant::never();
+    Instant fresh_since_ = Instant::never();  // those, or links
     struct Suspect {
         ChunkIndex chunk = 0;       // that it sent, and that does not fit this chain
         bool by_own_links = false;  // nor the links that it gives itself: then it has lied, whichever chain is right

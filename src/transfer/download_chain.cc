@@ -14,7 +14,7 @@ constexpr Duration kChainRetryMax = 500ms;
 
 }  // namespace
 
-void Download::on_chain_request(const NodeId& from, const wire::ChainRequest& message, Outbox& out) const {
+void Download::on_chain_request(const NodeId& from, const wire::ChainRequest& message, Outbox& out) {
     wire::ChainPage page{digest_, message.size, message.offset, {}};
     const ByteView links = trust_.links();
     if (size_ && message.size == *size_ && message.offset < links.size() &&
@@ -22,8 +22,44 @@ void Download::on_chain_request(const NodeId& from, const wire::ChainRequest& me
         const ByteView piece =
             links.subspan(message.offset, std::min(wire::kChainPageMax, links.size() - message.offset));
         page.links.assign(piece.begin(), piece.end());
+        Neighbour* const asker = swarm_.find(from);
+        if (asker != nullptr && message.offset + piece.size() == links.size()) {
+            asker->told = {trust_.generation(), links.size()};
+        }
     }
     context_.send(out, from, std::move(page));
+}
+
+/// To ask for each link costs a round trip before each chunk, and at a fetcher that queues behind the registry's bytes.
+void Download::add_new_links(Neighbour& to, wire::Have& have) const {
+    if (to.told.bytes == 0 || to.told.generation != trust_.generation() || to.told.bytes >= links().size()) return;
+    const ByteView rest = links().subspan(to.told.bytes);
+    const ByteView fresh = rest.first(std::min(wire::kHaveLinksMax, rest.size()));
+    have.offset = static_cast<std::uint32_t>(to.told.bytes);
+    have.links.assign(fresh.begin(), fresh.end());
+    to.told.bytes += fresh.size();
+}
+
+/// They only continue a claim: whom to hear is chosen by asking.
+void Download::take_new_links(Instant now, const NodeId& from, Neighbour& giver, const wire::Have& have) {
+    const std::size_t known = trust_.known_from(from, giver.authority());
+    if (known == 0 || trust_.whole() || !is_heard(now, from, giver) || trust_.objects(from)) return;
+    const std::size_t adopted = links().size();
+    trust_.on_links(from, giver.authority(), have.offset, have.links);
+    if (trust_.whole() || trust_.known_from(from, giver.authority()) > known) on_links_given(now, giver, adopted);
+}
+
+void Download::on_links_given(Instant now, Neighbour& giver, std::size_t adopted) {
+    giver.chain_backoff = {};
+    giver.links_owed_since = Instant::never();
+    if (links().size() <= adopted) return;
+    alive_at_ = now;
+    if (adopted == 0) {
+        chain_taken_again_ = trust_.whole() && std::ranges::equal(trust_.links(), limbo_links_);
+        if (!chain_taken_again_) stored_at_ = now;  // a new chain has had no time yet
+    } else {
+        fresh_since_ = std::min(fresh_since_, now);
+    }
 }
 
 void Download::on_chain_page(Instant now, const NodeId& from, const wire::ChainPage& message, Outbox& out) {
@@ -48,13 +84,8 @@ void Download::on_chain_page(Instant now, const NodeId& from, const wire::ChainP
         neighbour->chain_retry = now + neighbour->chain_backoff;
         return;
     }
-    neighbour->chain_backoff = {};
-    neighbour->links_owed_since = Instant::never();
-    if (adopted == 0 && !trust_.links().empty()) {
-        chain_taken_again_ = trust_.whole() && std::ranges::equal(trust_.links(), limbo_links_);
-        if (!chain_taken_again_) stored_at_ = now;  // a new chain has had no time yet
-    }
-    if (!says_again || trust_.links().size() > adopted) alive_at_ = now;  // it could say them again for ever
+    on_links_given(now, *neighbour, adopted);
+    if (!says_again) alive_at_ = now;  // it could say them again for ever
     reconsider_chain(now, out);
     settle_limbo(out);
 }

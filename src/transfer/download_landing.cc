@@ -192,7 +192,7 @@ void Download::on_stored(Instant now, const NodeId& from, ChunkIndex chunk, Outb
         passed_.clear(chunk);
         limbo_passed_.clear(chunk);
     } else {
-        if (fresh_.empty()) fresh_since_ = now;
+        fresh_since_ = std::min(fresh_since_, now);
         fresh_.push_back(chunk);
         // Who has the first copy besides its source says so at once: all others wait for it. The rest may be batched.
         const auto gives_it = [&](const auto& one) {

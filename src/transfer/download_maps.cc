@@ -96,6 +96,7 @@ void Download::on_map(Instant now, const NodeId& from, const wire::Map& message,
 void Download::on_have(Instant now, const NodeId& from, const wire::Have& message, Outbox& out) {
     Neighbour* neighbour = swarm_.find(from);
     if (neighbour == nullptr || !neighbour->answered || !size_ || over_) return;
+    if (!message.links.empty()) take_new_links(now, from, *neighbour, message);
     ChunkMap* const apart = kept_apart(from);
     for (const ChunkIndex chunk : message.chunks) {
         if (chunk >= grid_.count()) {
@@ -144,12 +145,20 @@ void Download::on_offer(Instant now, const NodeId& from, const wire::Offer& mess
     offered.push_back(message.chunk);
 }
 
+Instant Download::haves_due() const {
+    if (fresh_since_ == Instant::never()) return fresh_since_;
+    const Duration batch = pacing_.have_batch(context_.options);
+    // No offer of a fetcher can be taken before its link is there.
+    return fresh_since_ + (context_.offering.contains(digest_) ? std::min(batch, Pacing::kBatchShort) : batch);
+}
+
 void Download::flush_haves(Outbox& out) {
     fresh_since_ = Instant::never();
-    for (const auto& [node, neighbour] : swarm_.all()) {
+    for (auto& [node, neighbour] : swarm_.all()) {
         // Who offers counts copies; another complete holder needs to know nothing.
         if (neighbour.complete && !neighbour.offering) continue;
         wire::Have have{digest_, {}};
+        add_new_links(neighbour, have);
         for (const ChunkIndex chunk : fresh_) {
             // Nor does anybody ask for what he has.
             if (!neighbour.offering && neighbour.has.has(chunk)) continue;
@@ -157,7 +166,7 @@ void Download::flush_haves(Outbox& out) {
             if (have.chunks.size() < wire::kHaveMax) continue;
             context_.send(out, node, std::exchange(have, {digest_, {}}));
         }
-        if (!have.chunks.empty()) context_.send(out, node, std::move(have));
+        if (!have.chunks.empty() || !have.links.empty()) context_.send(out, node, std::move(have));
     }
     fresh_.clear();
 }

@@ -16,7 +16,7 @@ constexpr Duration kPoll = 100ms;  // nothing of a running download waits longer
 
 void Download::tick(Instant now, Outbox& out) {
     if (over_) return;
-    if (!fresh_.empty() && now >= fresh_since_ + pacing_.have_batch(context_.options)) flush_haves(out);
+    if (now >= haves_due()) flush_haves(out);
     if (now >= next_lookup_) {
         if (few_sources()) {
             look_up(now, out);
@@ -73,7 +73,7 @@ void Download::plan_wake(Instant now) {
     auto at = [&](Instant when) {
         if (when > now) wake_ = std::min(wake_, when);
     };
-    if (!fresh_.empty()) at(fresh_since_ + pacing_.have_batch(context_.options));
+    at(haves_due());
     at(next_lookup_);
     if (trust_.whole() && !trust_.givers().empty()) at(stored_at_ + kChainPause);
     if (!trust_.whole()) at(links_due_);

@@ -66,10 +66,11 @@ class Pacing {
             std::min(all, static_cast<double>(options.outstanding_max)));
     }
 
+    static constexpr Duration kBatchShort = 5ms;  // shorter batches cost more in messages than they gain
+
   private:
     static constexpr unsigned kGrowthMax = 4;      // requests
     static constexpr unsigned kServedPerStep = 4;  // chunks
-    static constexpr Duration kBatchShort = 5ms;   // shorter batches cost more in messages than they gain
 
     unsigned served_ = 0;
     Duration guess_;

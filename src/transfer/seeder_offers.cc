@@ -75,7 +75,7 @@ Instant Seeder::lapses(const Seed& seed, const OpenOffer& offer) const {
 }
 
 std::size_t Seeder::offers_that_wait(const Seed& seed) const {
-    // What still comes from a registry takes a second round trip, for its link, and both queue behind those bytes.
+    // While the blob comes from a registry, requests and acknowledgements queue behind those bytes.
     const std::size_t least = context_.options.offers_open * (seed.here.full() ? 1 : 2) +
                               (context_.offering.size() > 1 ? kForSeveralBlobs : 0);
     return pace_.places(least);

@@ -33,6 +33,11 @@ struct Neighbour {
     Instant links_owed_since = Instant::never();  // the first question since it last gave a new link
     Instant chain_retry{};
     Duration chain_backoff{};
+    /// It has asked for the links that were known here, and is told of the next ones unasked.
+    struct Told {
+        std::uint32_t generation = 0;  // ChainTrust's
+        std::size_t bytes = 0;         // 0: it has not asked
+    } told;
     bool withdrew = false;  // chunks, and may go by other links since
     bool won_trial = false;  // as a whole copy: it stays a source though it has no place for this node
     bool had_all = false;   // by its word: then it has no excuse for its links

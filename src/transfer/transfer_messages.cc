@@ -43,7 +43,7 @@ void Transfer::Impl::tell_seeder(Instant now, const NodeId& from, const Download
 }
 
 void Transfer::Impl::on_chain_request(const NodeId& from, const wire::ChainRequest& m, Outbox& out) {
-    if (const Download* download = find(m.digest)) {
+    if (Download* download = find(m.digest)) {
         download->on_chain_request(from, m, out);
     } else if (whole_size(m.digest) == m.size) {
         chains.on_request(from, m, out);

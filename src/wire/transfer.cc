@@ -106,7 +106,9 @@ struct TransferEncoder {
     Frame operator()(const Have& m) const {
         MapWriter w;
         w.put(kDigest, m.digest);
+        if (!m.links.empty()) w.put(kOffset, std::uint64_t{m.offset});
         w.put_numbers(kIndices, {m.chunks.begin(), m.chunks.end()});
+        if (!m.links.empty()) w.put_bytes(kLinks, m.links);
         return frame(TransferType::have, 0, w);
     }
     Frame operator()(const ChainRequest& m) const {
@@ -271,6 +273,12 @@ Have read_have(MapReader& r) {
         }
         m.chunks.push_back(static_cast<ChunkIndex>(index));
     }
+    const ByteView links = r.bytes(kLinks, kHaveLinksMax);
+    if (links.empty() || !r.status()) return m;
+    m.offset = number32(r, kOffset, kLinksMax);
+    const std::uint64_t link = digest_size(m.digest.alg);
+    if (m.offset % link != 0 || links.size() % link != 0) r.reject("a link is cut");
+    m.links.assign(links.begin(), links.end());
     return m;
 }
 

@@ -25,6 +25,8 @@ inline constexpr std::uint32_t kDataPieceMax = 256U << 10U;
 inline constexpr std::size_t kChainPageMax = 60U << 10U;
 /// Indices in one Have.
 inline constexpr std::size_t kHaveMax = 1024;
+/// Bytes of links in one Have.
+inline constexpr std::size_t kHaveLinksMax = 32U << 10U;
 /// Better sources named in one Busy.
 inline constexpr std::size_t kTryMax = 3;
 /// Chunks of the largest blob; a map of them is 32 KiB and so fits one frame.
@@ -116,6 +118,9 @@ struct Map {
 struct Have {
     Digest digest;
     std::vector<ChunkIndex> chunks;  // at most kHaveMax
+    /// To one that has asked for a chain that still grows: the whole links that have come since, from this byte on.
+    std::uint32_t offset = 0;
+    Bytes links{};  // at most kHaveLinksMax
     bool operator==(const Have&) const = default;
 };
 

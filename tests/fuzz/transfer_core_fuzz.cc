@@ -73,7 +73,9 @@ wire::TransferMessage message_from(Script& script) {
             if (!map.complete) map.chunks.set(b % map.chunks.count());
             return map;
         }
-        case 7: return wire::Have{digest, {static_cast<ChunkIndex>(a % 13), static_cast<ChunkIndex>(b % 13)}};
+        case 7:
+            return wire::Have{digest, {static_cast<ChunkIndex>(a % 13), static_cast<ChunkIndex>(b % 13)},
+                              static_cast<std::uint32_t>(a % 12) * 32, links_of(b, a % 12, b % 4)};
         case 8: return wire::ChainRequest{digest, size_of(b), static_cast<std::uint32_t>(a * 16)};
         case 9:
             return wire::ChainPage{digest, size_of(b), static_cast<std::uint32_t>(a % 12) * 32,

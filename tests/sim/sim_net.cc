@@ -103,6 +103,8 @@ void Port::send_data(NodeId to, const Endpoint& address, wire::TransferMessage m
     if (me.lie == Lie::forged_chain) {
         if (auto* page = std::get_if<wire::ChainPage>(&message); page != nullptr && !page->links.empty()) {
             page->links[page->links.size() / 2] ^= std::byte{1};
+        } else if (auto* have = std::get_if<wire::Have>(&message); have != nullptr && !have->links.empty()) {
+            have->links.back() ^= std::byte{1};
         }
     } else if (me.lie == Lie::claims_all || keeps_links) {
         if (auto* map = std::get_if<wire::Map>(&message); map != nullptr && !map->complete) {

@@ -68,6 +68,7 @@ TEST_CASE("every transfer message comes back as it was sent") {
     comes_back(Map{some_digest(), kSize, true, true, false, ChunkMap(grid.count(), true)});
     comes_back(Map{some_digest(), 0, false, false, false, ChunkMap(1)});
     comes_back(Have{some_digest(), {0, 5, 262'143}});
+    comes_back(Have{some_digest(), {}, 64, Bytes(32)});
     comes_back(ChainRequest{some_digest(), kSize, 64});
     comes_back(ChainPage{some_digest(), kSize, 64, Bytes(96, std::byte{3})});
     comes_back(ChainPage{some_digest(), kSize, 0, {}});
@@ -86,6 +87,7 @@ TEST_CASE("the largest map, page and list fit one frame") {
     comes_back(ChainPage{some_digest(HashAlg::sha512), kBlobSizeMax, 0, Bytes(kChainPageMax)});
     std::vector<ChunkIndex> many(kHaveMax, kChunkCountMax - 1);
     comes_back(Have{some_digest(), many});
+    comes_back(Have{some_digest(), many, 32, Bytes(kHaveLinksMax)});
 }
 
 TEST_CASE("what cannot be true is refused") {
@@ -107,6 +109,9 @@ TEST_CASE("what cannot be true is refused") {
     CHECK(refused(Map{some_digest(), kSize, false, false, false, wrong_grid}));
     CHECK(refused(Have{some_digest(), {kChunkCountMax}}));
     CHECK(refused(Have{some_digest(), std::vector<ChunkIndex>(kHaveMax + 1)}));
+    CHECK(refused(Have{some_digest(), {1}, 32, Bytes(kHaveLinksMax + 32)}));
+    CHECK(refused(Have{some_digest(), {1}, 32, Bytes(33)}));
+    CHECK(refused(Have{some_digest(), {1}, 33, Bytes(32)}));
     CHECK(refused(ChainPage{some_digest(), kSize, 0, Bytes(33)}));
     CHECK(refused(ChainPage{some_digest(), kSize, 16, Bytes(32)}));
     CHECK(refused(ChainPage{some_digest(), kSize, 0, Bytes(8 * 32)}));
