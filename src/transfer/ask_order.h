@@ -33,8 +33,8 @@ struct AskOrder {
   private:
     // An offer before a reader: all nodes wait for that chunk, and one reader for the other. The fetcher last:
     // anybody can say that it is one, and two could turn a request away by turns.
-    static constexpr std::array kUsual{Ask::trial, Ask::offered, Ask::deciding, Ask::reader,
-                                       Ask::rarest, Ask::abroad, Ask::spare};
+    static constexpr std::array kUsual{
+        Ask::trial, Ask::offered, Ask::deciding, Ask::reader, Ask::rarest, Ask::abroad, Ask::spare};
     // With no chunk open, looking at the offers only drops them.
     static constexpr std::array kEnd{Ask::trial, Ask::offered, Ask::endgame, Ask::spare};
     static constexpr std::array kPassing{Ask::trial, Ask::passing};

@@ -8,6 +8,7 @@ namespace {
 constexpr std::uint32_t kSharesMax = 64;  // of a blob's chunks, each offered by one whole copy; or by several
 constexpr ChunkIndex kLate = 16;          // chunks of each holder: readers wait for the first one that is missing
 constexpr std::size_t kEnoughCopies = 6;  // or at a quarter of the takers
+constexpr unsigned kMayBeAtLiars = 2;     // copies of one chunk
 
 }  // namespace
 
@@ -65,7 +66,7 @@ void FirstCopies::on_not_taken(ChunkIndex chunk) {
 
 void FirstCopies::watch(Instant now, ChunkIndex chunk, const NodeId& taker) {
     watched_.push_back({chunk, taker, now});
-    if (copies_[chunk] <= 2) settled_.clear(chunk);  // both may be at liars
+    if (copies_[chunk] <= kMayBeAtLiars) settled_.clear(chunk);
 }
 
 void FirstCopies::on_given_again(ChunkIndex chunk, Keepers& keepers) {
