@@ -6,7 +6,7 @@ transport_lib = static_library(
   'rdma/ibverbs_work.cc', 'rdma/link.cc', 'rdma/machine.cc', 'rdma/pools.cc', 'rdma/requester.cc', 'rdma/responder.cc',
   'rdma/self_test.cc', 'rdma/slots.cc', 'rdma/sources.cc', 'rdma/transport.cc', 'rdma/verbs.cc',
   'rdma/verbs_fake.cc',
-  'tcp/conn.cc', 'tcp/conn_write.cc', 'tcp/serving.cc', 'tcp/shard.cc', 'tcp/transport.cc',
+  'tcp/conn.cc', 'tcp/conn_write.cc', 'tcp/serving.cc', 'tcp/shard.cc', 'tcp/transport.cc', 'tcp/window_turns.cc',
   include_directories: inc,
   dependencies: [base_dep, wire_dep, tls_dep, uv_dep, ibverbs, rdmacm],
 )

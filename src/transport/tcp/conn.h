@@ -14,6 +14,7 @@
 #include "base/pacer.h"
 #include "transport/data.h"
 #include "transport/tcp/serving.h"
+#include "transport/tcp/window_turns.h"
 #include "transport/tcp/write_size.h"
 #include "uv/poll.h"
 #include "uv/socket.h"
@@ -47,6 +48,9 @@ class ConnOwner {
     virtual std::uint64_t ask_leave(Conn& conn, std::uint64_t wanted) = 0;
     /// So many did not leave after all.
     virtual void give_back_leave(std::uint64_t bytes) = 0;
+    /// Whether it may be written now; if not, `go_on()` of its connection is called when it may.
+    virtual bool take_turn(const WindowTurns::Window& window) = 0;
+    virtual void end_turn(Conn& conn, bool acknowledged) = 0;
     /// Shared by all connections of the thread; used within one call only.
     [[nodiscard]] virtual std::span<std::byte> scratch() = 0;
     [[nodiscard]] virtual WriteSize& write_size() = 0;
@@ -145,6 +149,7 @@ class Conn final : public uv::PollHandler {
     void write_some();
     [[nodiscard]] bool send_buffer();
     [[nodiscard]] bool send_piece(std::uint64_t& budget);
+    [[nodiscard]] bool wait_for_turn();
     void end_piece();
     [[nodiscard]] bool next_output();
     /// Before each piece.
@@ -195,6 +200,7 @@ class Conn final : public uv::PollHandler {
     std::unique_ptr<Serving> current_;  // its piece is being sent
     std::uint64_t piece_left_ = 0;
     std::uint64_t write_max_ = UINT64_MAX;  // bytes at a time
+    bool has_turn_ = false;                 // until the socket is writable again
 };
 
 }  // namespace fastreg::transport::tcp

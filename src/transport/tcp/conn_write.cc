@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
+#include <utility>
 
 #include "transport/tcp/conn.h"
 #include "uv/loop.h"
@@ -65,6 +66,7 @@ void Conn::on_warmed(std::uint64_t serial, bool ok) {
 
 void Conn::on_writable() {
     last_used_ = loop_.now();
+    if (std::exchange(has_turn_, false)) owner_.end_turn(*this, true);
     write_some();
 }
 
@@ -85,6 +87,7 @@ void Conn::write_some() {
         }
     }
     writing_ = false;
+    if (!want_write_ && std::exchange(has_turn_, false)) owner_.end_turn(*this, false);
     update_watch();
 }
 
@@ -107,6 +110,7 @@ bool Conn::send_piece(std::uint64_t& budget) {
         want_write_ = true;
         return false;
     }
+    if (wait_for_turn()) return false;
     const std::uint64_t most = owner_.ask_leave(*this, std::min({piece_left_, budget, write_max_}));
     if (most == 0) return false;
     const ServeOrder& order = current_->order;
@@ -134,6 +138,13 @@ bool Conn::send_piece(std::uint64_t& budget) {
         return false;
     }
     return true;
+}
+
+/// What is left at the end of a piece, less than a window, needs none.
+bool Conn::wait_for_turn() {
+    if (!current_->in_turns_since || piece_left_ < write_max_) return false;
+    has_turn_ = owner_.take_turn({id_, *current_->in_turns_since, current_->sent == 0});
+    return !has_turn_;
 }
 
 void Conn::end_piece() {
@@ -188,7 +199,9 @@ bool Conn::next_output() {
 
 void Conn::fit_socket_to(Serving& serving) {
     if (serving.sent == 0) {
-        serving.write_size = owner_.write_size().of(loop_.now(), serving.order.window, unsent_.follow(fd_.get()));
+        const uv::Path path = unsent_.follow(fd_.get());
+        serving.write_size = owner_.write_size().of(loop_.now(), serving.order.window, path);
+        if (serving.write_size && path.least_round_trip <= WindowTurns::kNear) serving.in_turns_since = loop_.now();
     }
     write_max_ = narrow_.set(fd_.get(), serving.write_size.has_value()) ? *serving.write_size : UINT64_MAX;
 }

@@ -7,6 +7,7 @@
 #include <memory>
 #include <optional>
 
+#include "base/instant.h"
 #include "transport/data.h"
 
 namespace fastreg::transport::tcp {
@@ -16,6 +17,7 @@ struct Serving {
     std::uint64_t serial = 0;  // never used twice on one connection
     std::uint64_t sent = 0;
     std::optional<std::uint64_t> write_size;  // bytes at a time (write_size.h)
+    std::optional<Instant> in_turns_since;    // it takes turns with other connections (window_turns.h)
     bool warming = false;    // a worker reads it into the page cache
     bool warm = false;       // a worker has
     bool cancelled = false;

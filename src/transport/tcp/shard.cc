@@ -43,7 +43,8 @@ Shard::Shard(std::shared_ptr<ShardGate> gate, ShardContext& context)
       loop_(gate_->thread->loop()),
       scratch_(kScratch),
       tick_(loop_, [this] { on_tick(); }),
-      turn_timer_(loop_, [this] { on_turn(); }) {
+      turn_timer_(loop_, [this] { on_turn(); }),
+      window_timer_(loop_, [this] { on_window_due(); }) {
     gate_->shard = this;
     tick_.set(kTick);
 }
@@ -329,6 +330,8 @@ void Shard::on_served(Conn& conn, RequestId request, bool ok, std::uint64_t byte
 void Shard::on_closed(Conn& conn, const std::string& why) {
     Peer& peer = peer_of(conn.peer());
     conns_.erase(conn.id());
+    windows_.on_closed(conn.id());
+    window_timer_.set(windows_.due());
     if (!conn.dialled()) --context_.inbound;
     if (peer.talk == &conn) peer.talk = nullptr;
     const auto at = std::find_if(peer.conns.begin(), peer.conns.end(),
@@ -390,6 +393,23 @@ void Shard::on_turn() {
         found->second->go_on();
         turn_of_ = 0;
     }
+}
+
+bool Shard::take_turn(const WindowTurns::Window& window) {
+    const bool taken = windows_.take(loop_.now(), window);
+    window_timer_.set(windows_.due());
+    return taken;
+}
+
+void Shard::end_turn(Conn& conn, bool acknowledged) {
+    acknowledged ? windows_.on_acknowledged(conn.id()) : windows_.give_back(conn.id());
+    window_timer_.set(windows_.due());
+}
+
+/// That one takes its turn, which sets the timer for the next.
+void Shard::on_window_due() {
+    if (const auto next = windows_.next(loop_.now())) return conns_.at(*next)->go_on();
+    window_timer_.set(windows_.due());
 }
 
 void Shard::on_tick() {

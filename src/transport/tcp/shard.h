@@ -90,6 +90,8 @@ class Shard final : public ConnOwner {
     BlockPool& blocks() override { return *context_.options.blocks; }
     std::uint64_t ask_leave(Conn& conn, std::uint64_t wanted) override;
     void give_back_leave(std::uint64_t bytes) override;
+    bool take_turn(const WindowTurns::Window& window) override;
+    void end_turn(Conn& conn, bool acknowledged) override;
     std::span<std::byte> scratch() override { return scratch_; }
     WriteSize& write_size() override { return write_size_; }
 
@@ -117,6 +119,7 @@ class Shard final : public ConnOwner {
     void fail_waiting(Peer& peer, const std::string& why);
     void on_tick();
     void on_turn();
+    void on_window_due();
     void later(uv::Job job);
 
     std::shared_ptr<ShardGate> gate_;
@@ -138,6 +141,8 @@ class Shard final : public ConnOwner {
     std::uint64_t turn_of_ = 0;  // one of them that may send now, once; 0: none
     bool spent_ = false;         // nothing more may leave in this turn
     uv::Timer turn_timer_;
+    WindowTurns windows_;
+    uv::Timer window_timer_;
 };
 
 }  // namespace fastreg::transport::tcp
