@@ -289,7 +289,7 @@ void Mesh::fetch(Fetch order) {
     const RequestId request = order.request;
     landings_[request] = {order.from, std::move(order.landing), 0};
     router_->fetch({order.from, order.address, false, request, order.digest, order.blob_size, order.chunk, order.urgent,
-                    std::make_shared<Sink>(loop_, self_, request)});
+                    std::make_shared<Sink>(loop_, self_, request), order.stalled});
 }
 
 void Mesh::cancel_fetch(NodeId from, RequestId request) {

@@ -34,6 +34,7 @@ struct FetchChunk {
     Bytes start_link;
     Bytes end_link;
     bool urgent = false;
+    bool stalled = false;      // see wire::GetChunk
     bool second_copy = false;  // the first, asked of another node, is slow
     bool trial = false;        // by another chain: `stored` says that its link holds, and nothing is to be kept
 };

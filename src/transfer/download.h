@@ -221,12 +221,15 @@ class Download {
     /// The two halves of ask(), for who changes the order before it goes.
     Request& begin_request(Instant now, const NodeId& node, ChunkIndex chunk, bool extra, Outbox& out);
     [[nodiscard]] FetchChunk order_for(const Request& request) const;
+    [[nodiscard]] bool is_rationed(const NodeId& source) const;
     [[nodiscard]] bool is_urgent(const Request& request) const;
+    [[nodiscard]] bool is_stalled(const Request& request) const;
 
     // download_slow.cc
     void mark_stale(Instant now);
     bool ask_endgame(Instant now, const std::vector<Choice>& peers, Outbox& out);
     void hedge(Instant now, Outbox& out);
+    [[nodiscard]] bool is_in_doubt(const Request& request) const;
     /// A fetcher (fetcher_choice.h), and a first chunk has come, from whomever.
     [[nodiscard]] bool is_fetcher_to_ask(const Neighbour& neighbour) const;
     /// Only while nothing comes to this node.

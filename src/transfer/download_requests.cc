@@ -30,14 +30,30 @@ Request& Download::begin_request(Instant now, const NodeId& node, ChunkIndex chu
     picker_.close(chunk);
     Request& request = requests_.add(now, context_, node, chunk);
     request.extra = extra;
+    request.stalled = is_stalled(request);
     return request;
 }
 
+/// It offers each chunk once, or had no place for this node.
+bool Download::is_rationed(const NodeId& source) const {
+    const auto neighbour = swarm_.all().find(source);
+    return neighbour == swarm_.all().end() || neighbour->second.offering;
+}
+
+bool Download::is_stalled(const Request& request) const {
+    Stall stall{.source_offers = is_rationed(request.from),
+                .age = request.sent - since_,
+                .stood = context_.standstill.stood(request.sent)};
+    for (const Request& other : requests_.all()) {
+        if (other.stalled) stall.since_last = std::min<Duration>(stall.since_last, request.sent - other.sent);
+    }
+    return stall.is_stalled();
+}
+
 bool Download::is_urgent(const Request& request) const {
-    const auto source = swarm_.all().find(request.from);
     const Urgency urgency{
         .awaited = std::ranges::count(heads(), request.chunk) > 0,
-        .source_offers = source == swarm_.all().end() || source->second.offering,  // or had no place for this node
+        .source_offers = is_rationed(request.from),
         .chunks = grid_.count(),
         .downloaders = swarm_.downloaders(),
         .age = request.sent - since_,
@@ -57,6 +73,7 @@ FetchChunk Download::order_for(const Request& request) const {
             .start_link = Bytes(start.begin(), start.end()),
             .end_link = Bytes(end.begin(), end.end()),
             .urgent = is_urgent(request),
+            .stalled = request.stalled,
             .second_copy = request.extra,
             .trial = request.trial};
 }

@@ -72,9 +72,17 @@ void Download::hedge(Instant now, Outbox& out) {
     }
 }
 
+/// Its peer has been silent before, or is a fetcher that did not offer the chunk: that refuses most.
+bool Download::is_in_doubt(const Request& request) const {
+    if (request.got >= kSignOfLife) return false;
+    if (request.doubtful) return true;
+    const auto source = swarm_.all().find(request.from);
+    return !request.offered && source != swarm_.all().end() && FetcherChoice::is_fetcher(source->second);
+}
+
 Instant Download::standstill_due(const Request& request, CopyFrom whom) const {
     if (!request.at_peer || !pacing_.measured()) return Instant::never();
-    if (whom == CopyFrom::neighbour && request.doubtful && request.got < kSignOfLife) {
+    if (whom == CopyFrom::neighbour && is_in_doubt(request)) {
         return context_.standstill.due_if_doubtful(request.sent, context_.silent_after());
     }
     return context_.standstill.due(request.sent, context_.silent_after(), context_.patience.usual_wait());

@@ -94,7 +94,7 @@ void Download::plan_wake(Instant now) {
         if (!pacing_.measured() || !request.at_peer) continue;
         if (has_fetcher) at(context_.standstill.due_at_fetcher(context_.silent_after(), request.sent));
         at(standstill_due(request, CopyFrom::offering_source));
-        if (request.doubtful) at(standstill_due(request, CopyFrom::neighbour));
+        if (is_in_doubt(request)) at(standstill_due(request, CopyFrom::neighbour));
         if (!request.stale) at(request.sent + pacing_.tau() * 4);
         if (picker_.open_count() == 0) at(request.sent + pacing_.tau() * 2);
     }

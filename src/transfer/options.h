@@ -27,6 +27,7 @@ struct Options {
     // Uploader.
     std::size_t upload_slots = 4;      // that anybody may take
     std::size_t upload_slots_max = 8;  // with offered and urgent chunks
+    std::size_t upload_slots_stalled = 20;  // with one for each node that is stalled
     std::size_t waiting_per_peer = 32;  // while at most two peers ask
     std::size_t inbound_max = 64;      // requests of one peer, waiting or active
     std::size_t chain_cache = 64;

@@ -28,7 +28,7 @@ class Standstill {
         const Duration each = std::max(silent_after / 4, usual_wait * 5 / 4);
         return std::max(from(silent_after), std::max(sent, asked_) + each);
     }
-    /// The same when it was asked of a node that had been silent before: little speaks for an answer.
+    /// The same when it was asked of a node that had been silent before, or is likely to refuse.
     [[nodiscard]] Instant due_if_doubtful(Instant sent, Duration silent_after) const {
         return std::max({moved_, sent, asked_}) + silent_after / 8;
     }

@@ -52,12 +52,17 @@ bool Uploader::is_urgent(Instant now, const wire::GetChunk& ask) const {
 }
 
 bool Uploader::may_start(Instant now, std::size_t in_use, const Serve& serve) const {
-    if (in_use >= context_.options.upload_slots_max) return false;
     if (in_use < context_.options.upload_slots) return true;
-    // An urgent chunk (urgency.h), an offer, or the first of a node that would wait behind one other node's queue.
-    if (serve.offered || is_urgent(now, serve.ask)) return true;
-    const bool has_slot = std::ranges::any_of(
-        serves_, [&](const Serve& s) { return s.active && s.to == serve.to; });
+    const bool has_slot = std::ranges::any_of(serves_, [&](const Serve& s) { return s.active && s.to == serve.to; });
+    if (serve.ask.stalled && !has_slot && in_use < context_.options.upload_slots_stalled) return true;
+    if (serve.offered) {  // all nodes wait for it, and stalled ones could keep coming
+        const auto others = std::ranges::count_if(
+            serves_, [&](const Serve& s) { return holds_slot(now, s) && (s.offered || !s.ask.stalled); });
+        return static_cast<std::size_t>(others) < context_.options.upload_slots_max;
+    }
+    if (in_use >= context_.options.upload_slots_max) return false;
+    // An urgent chunk (urgency.h), or the first of a node that would wait behind one other node's queue.
+    if (is_urgent(now, serve.ask)) return true;
     return !has_slot && !crowded(serve.to);
 }
 
@@ -131,7 +136,8 @@ std::optional<Uploader::Served> Uploader::on_served(Instant now, const NodeId& t
     // What stood still until it was given up is not usual, or the next ones would stand still for as long.
     if (ok) {
         usual_ = usual_.count() == 0 ? took : usual_ + (took - usual_) / 8;
-        context_.send_window.on_served(now, served.bytes);
+        // Twenty that end together would look like a fast link.
+        if (!it->ask.stalled) context_.send_window.on_served(now, served.bytes);
         if (it->window != 0) context_.send_window.on_served_by_window(served.bytes, took);
     }
     serves_.erase(it);

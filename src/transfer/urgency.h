@@ -32,4 +32,21 @@ struct Urgency {
     static constexpr std::size_t kCrowd = 3;
 };
 
+/// Which requests are called stalled. Those are not turned away, so that a chunk which one node alone has reaches all
+/// that have nothing else to fetch (docs/decisions/0047).
+struct Stall {
+    bool source_offers = false;  // the node that is asked: its uplink is what all wait for
+    Duration age{};              // of the download
+    Duration stood{};            // without a byte of any chunk
+    Duration since_last = Duration::max();  // request of the download that was called so, and is still open
+
+    /// Not before the first byte: a crowd would all get that late.
+    [[nodiscard]] bool is_stalled() const {
+        return !source_offers && stood >= kAfter && stood < age && since_last >= kAgainAfter;
+    }
+
+    static constexpr Duration kAfter = 200ms;
+    static constexpr Duration kAgainAfter = 100ms;
+};
+
 }  // namespace fastreg::transfer

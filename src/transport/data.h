@@ -51,6 +51,7 @@ struct FetchOrder {
     ChunkIndex chunk = 0;
     bool urgent = false;  // may use the connection's reserved block when the pool is empty
     std::shared_ptr<ChunkSink> sink;
+    bool stalled = false;  // see wire::GetChunk
 };
 
 /// Answer a GetChunk of `to` with bytes.

@@ -95,7 +95,7 @@ void FakeDataTransport::receive(NodeId from, wire::TransferMessage message) {
 
 void FakeDataTransport::fetch(FetchOrder order) {
     const Key key{order.from, order.request};
-    const wire::GetChunk get{order.request, order.digest, order.blob_size, order.chunk, order.urgent};
+    const wire::GetChunk get{order.request, order.digest, order.blob_size, order.chunk, order.urgent, order.stalled};
     fetches_.insert_or_assign(key, Fetch{std::move(order)});
     send(key.first, {}, get);
 }

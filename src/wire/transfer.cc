@@ -30,6 +30,7 @@ enum Key : int {
     kLinks = 16,
     kPlace = 17,
     kNewcomer = 18,
+    kStalled = 19,
 };
 
 constexpr std::uint64_t kLinksMax = std::uint64_t{kChunkCountMax} * 64;
@@ -59,6 +60,7 @@ struct TransferEncoder {
         MapWriter w;
         w.put(kDigest, m.digest).put(kSize, m.size).put(kChunk, std::uint64_t{m.chunk});
         if (m.urgent) w.put_bool(kUrgent, true);
+        if (m.stalled) w.put_bool(kStalled, true);
         return frame(TransferType::get_chunk, m.request, w);
     }
     Frame operator()(const Data& m) const {
@@ -189,6 +191,7 @@ GetChunk read_get_chunk(MapReader& r, RequestId request) {
     m.size = size_in(r);
     m.chunk = chunk_in(r, m.size);
     m.urgent = r.boolean(kUrgent);
+    m.stalled = r.boolean(kStalled);
     return m;
 }
 

@@ -55,6 +55,7 @@ struct GetChunk {
     std::uint64_t size = 0;
     ChunkIndex chunk = 0;
     bool urgent = false;  // a reader waits for it, or its node stands still
+    bool stalled = false;  // its node has stood for long, and asks for a slot beyond all others
     bool operator==(const GetChunk&) const = default;
 };
 

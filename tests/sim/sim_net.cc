@@ -133,7 +133,7 @@ void Port::fetch(node::Fetch order) {
     const ChunkGrid grid(order.blob_size);
     fetches_[order.request] = {order.from, grid.size_of(order.chunk), 0, std::move(order.landing), false};
     send_data(order.from, order.address,
-              wire::GetChunk{order.request, order.digest, order.blob_size, order.chunk, order.urgent});
+              wire::GetChunk{order.request, order.digest, order.blob_size, order.chunk, order.urgent, order.stalled});
     const std::size_t source = network_.of(order.from);
     if (source != Network::kNobody && std::exchange(network_.breaks_next_chunk_, false)) {
         network_.break_links(index_, source);

@@ -277,4 +277,45 @@ TEST_CASE("a chunk is told of at once when its other holder only offers, as a fe
     CHECK(std::ranges::count(told, std::pair(node(3), wire::Have{rig.digest, {1}})) == 1);
 }
 
+TEST_CASE("a node that has stood for 200 ms says so, to one peer in 100 ms") {
+    BehindFetcher rig;
+    const auto says_stalled = [&](unsigned n, ChunkIndex chunk) {
+        rig.gets(n, chunk);
+        REQUIRE(rig.all<FetchChunk>().back().chunk == chunk);
+        return rig.all<FetchChunk>().back().stalled;
+    };
+    rig.wait(199ms);
+    CHECK_FALSE(says_stalled(2, 1));
+    rig.wait(1ms);
+    CHECK(says_stalled(3, 2));
+    rig.wait(99ms);
+    CHECK_FALSE(says_stalled(2, 3));
+    rig.wait(1ms);
+    CHECK(says_stalled(3, 4));
+}
+
+TEST_CASE("a node that waits for its first byte is not stalled") {
+    FewChunks rig;
+    rig.source(1, ChunkMap(64));
+    rig.wait(1s);
+    rig.gets(1, 0);
+    REQUIRE(rig.all<FetchChunk>().size() == 1);
+    CHECK_FALSE(rig.all<FetchChunk>()[0].stalled);
+}
+
+TEST_CASE("asking the fetcher for a spare copy keeps the chunk from a neighbour for 50 ms") {
+    // The fetcher's refusal takes 100 ms, for requests queue behind the registry's bytes.
+    BehindFetcher rig;
+    rig.gets(1, 1);
+    REQUIRE(rig.of_fetcher_within(200ms).size() == 1);
+    rig.wait(10ms);
+    rig.gets(2, 1);
+    rig.wait(39ms);
+    CHECK(rig.all<FetchChunk>().empty());
+    rig.wait(2ms);
+    REQUIRE(rig.all<FetchChunk>().size() == 1);
+    CHECK(rig.all<FetchChunk>()[0].from == node(2));
+    CHECK(rig.all<FetchChunk>()[0].stalled);  // the word was not spent on the fetcher
+}
+
 }  // namespace fastreg::transfer

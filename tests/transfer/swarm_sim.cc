@@ -387,7 +387,7 @@ void SwarmSim::handle(std::size_t n, Action& action) {
     } else if (auto* fetch = std::get_if<FetchChunk>(&action)) {
         node.fetches[fetch->request] = *fetch;
         say(n, index_of(fetch->from),
-            wire::GetChunk{fetch->request, fetch->digest, fetch->size, fetch->chunk, fetch->urgent});
+            wire::GetChunk{fetch->request, fetch->digest, fetch->size, fetch->chunk, fetch->urgent, fetch->stalled});
     } else if (auto* cancel = std::get_if<CancelFetch>(&action)) {
         node.fetches.erase(cancel->request);
         say(n, index_of(cancel->from), wire::Cancel{cancel->request});

@@ -169,3 +169,20 @@ TEST_CASE("nodes that wait take turns, however many requests each one has") {
         CHECK(last.request == 1 + turn / 3);
     }
 }
+
+TEST_CASE("stalled nodes get a slot each beyond the eight, up to twenty") {
+    // The only holder of a chunk sent it to eight, and turned the others away for eight chunk times.
+    UploaderRig rig;
+    const auto asks_stalled = [&](unsigned from, RequestId request) {
+        const wire::GetChunk get{.request = request, .size = 64ULL << 20U, .stalled = true};
+        return rig.uploader.on_get_chunk(rig.now, UploaderRig::node(from), get, false, {}, rig.out);
+    };
+    for (unsigned n = 1; n <= 20; ++n) {
+        CHECK(asks_stalled(n, 1));
+        if (n > 4) CHECK_FALSE(asks_stalled(n, 2));  // anybody can say so
+    }
+    CHECK_FALSE(asks_stalled(21, 1));
+    CHECK(rig.served() == 20);
+    rig.ask(22, 1, false, true);
+    CHECK(rig.served() == 21);  // they keep no offer waiting
+}

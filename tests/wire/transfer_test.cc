@@ -50,6 +50,7 @@ TEST_CASE("every transfer message comes back as it was sent") {
     some.set(grid.count() - 1);
 
     comes_back(GetChunk{7, some_digest(), kSize, grid.count() - 1, true});
+    comes_back(GetChunk{.request = 7, .digest = some_digest(), .size = kSize, .stalled = true});
     comes_back(Data{7, 256U << 10U, 1000, (256U << 10U) + 1000, std::nullopt});
     comes_back(Data{7, 0, 1000, 1000, Xxh128{1, 0xfedcba9876543210ULL}});
     comes_back(Data{7, 0, 0, 0, Xxh128{1, 2}});

@@ -30,6 +30,7 @@ struct Fetch {
     ChunkIndex chunk = 0;
     bool urgent = false;
     std::shared_ptr<store::ChunkLanding> landing;
+    bool stalled = false;  // see wire::GetChunk
 };
 
 /// One chunk to send. The end is said by Core::on_serve_end exactly once.

@@ -165,7 +165,7 @@ void Downloads::fetch(const transfer::FetchChunk& action) {
     if (!landing || address.empty()) return refuse();
     fetches_[action.request] = {action.digest, action.chunk, parts_.now()};
     parts_.net.fetch(Fetch{action.from, address, action.request, action.digest, action.size, action.chunk,
-                           action.urgent, std::move(*landing)});
+                           action.urgent, std::move(*landing), action.stalled});
     if (Meters* meters = parts_.options.meters; meters != nullptr && action.second_copy) {
         meters->chunks_hedged.add();
     }

@@ -284,7 +284,8 @@ void Conn::fetch(FetchOrder order) {
                              .digest = order.digest,
                              .size = order.blob_size,
                              .chunk = order.chunk,
-                             .urgent = order.urgent};
+                             .urgent = order.urgent,
+                             .stalled = order.stalled};
     urgent_fetches_ += order.urgent ? 1 : 0;
     fetches_.insert_or_assign(request, Fetch{.order = std::move(order), .total = total});
     if (paused_) resume();  // an urgent one may use the reserve
