@@ -49,8 +49,8 @@ class ConnOwner {
     /// So many did not leave after all.
     virtual void give_back_leave(std::uint64_t bytes) = 0;
     /// Whether it may be written now; if not, `go_on()` of its connection is called when it may.
-    virtual bool take_turn(const WindowTurns::Window& window) = 0;
-    virtual void end_turn(Conn& conn, bool acknowledged) = 0;
+    virtual bool take_window_turn(const WindowTurns::Window& window) = 0;
+    virtual void end_window_turn(Conn& conn, bool acknowledged) = 0;
     /// Shared by all connections of the thread; used within one call only.
     [[nodiscard]] virtual std::span<std::byte> scratch() = 0;
     [[nodiscard]] virtual WriteSize& write_size() = 0;
@@ -149,7 +149,7 @@ class Conn final : public uv::PollHandler {
     void write_some();
     [[nodiscard]] bool send_buffer();
     [[nodiscard]] bool send_piece(std::uint64_t& budget);
-    [[nodiscard]] bool wait_for_turn();
+    [[nodiscard]] bool gets_turn();
     void end_piece();
     [[nodiscard]] bool next_output();
     /// Before each piece.

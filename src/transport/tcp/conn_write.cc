@@ -66,7 +66,7 @@ void Conn::on_warmed(std::uint64_t serial, bool ok) {
 
 void Conn::on_writable() {
     last_used_ = loop_.now();
-    if (std::exchange(has_turn_, false)) owner_.end_turn(*this, true);
+    if (std::exchange(has_turn_, false)) owner_.end_window_turn(*this, true);
     write_some();
 }
 
@@ -87,7 +87,7 @@ void Conn::write_some() {
         }
     }
     writing_ = false;
-    if (!want_write_ && std::exchange(has_turn_, false)) owner_.end_turn(*this, false);
+    if (!want_write_ && std::exchange(has_turn_, false)) owner_.end_window_turn(*this, false);
     update_watch();
 }
 
@@ -110,7 +110,7 @@ bool Conn::send_piece(std::uint64_t& budget) {
         want_write_ = true;
         return false;
     }
-    if (wait_for_turn()) return false;
+    if (!gets_turn()) return false;
     const std::uint64_t most = owner_.ask_leave(*this, std::min({piece_left_, budget, write_max_}));
     if (most == 0) return false;
     const ServeOrder& order = current_->order;
@@ -141,10 +141,10 @@ bool Conn::send_piece(std::uint64_t& budget) {
 }
 
 /// What is left at the end of a piece, less than a window, needs none.
-bool Conn::wait_for_turn() {
-    if (!current_->in_turns_since || piece_left_ < write_max_) return false;
-    has_turn_ = owner_.take_turn({id_, *current_->in_turns_since, current_->sent == 0});
-    return !has_turn_;
+bool Conn::gets_turn() {
+    if (!current_->in_turns_since || piece_left_ < write_max_) return true;
+    has_turn_ = owner_.take_window_turn({id_, *current_->in_turns_since, current_->sent == 0});
+    return has_turn_;
 }
 
 void Conn::end_piece() {

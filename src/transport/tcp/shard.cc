@@ -43,7 +43,7 @@ Shard::Shard(std::shared_ptr<ShardGate> gate, ShardContext& context)
       loop_(gate_->thread->loop()),
       scratch_(kScratch),
       tick_(loop_, [this] { on_tick(); }),
-      turn_timer_(loop_, [this] { on_turn(); }),
+      limit_timer_(loop_, [this] { on_limit_due(); }),
       window_timer_(loop_, [this] { on_window_due(); }) {
     gate_->shard = this;
     tick_.set(kTick);
@@ -374,7 +374,7 @@ std::uint64_t Shard::ask_leave(Conn& conn, std::uint64_t wanted) {
         waiting_.insert(its_turn ? waiting_.begin() : waiting_.end(), conn.id());
     }
     spent_ = spent_ || its_turn;
-    turn_timer_.set(pacer->ready());
+    limit_timer_.set(pacer->ready());
     return 0;
 }
 
@@ -382,7 +382,7 @@ void Shard::give_back_leave(std::uint64_t bytes) {
     if (context_.options.sending) context_.options.sending->give_back(bytes);
 }
 
-void Shard::on_turn() {
+void Shard::on_limit_due() {
     spent_ = false;
     for (std::size_t left = waiting_.size(); left > 0 && !waiting_.empty() && !spent_; --left) {
         const std::uint64_t id = waiting_.front();
@@ -395,13 +395,13 @@ void Shard::on_turn() {
     }
 }
 
-bool Shard::take_turn(const WindowTurns::Window& window) {
+bool Shard::take_window_turn(const WindowTurns::Window& window) {
     const bool taken = windows_.take(loop_.now(), window);
     window_timer_.set(windows_.due());
     return taken;
 }
 
-void Shard::end_turn(Conn& conn, bool acknowledged) {
+void Shard::end_window_turn(Conn& conn, bool acknowledged) {
     acknowledged ? windows_.on_acknowledged(conn.id()) : windows_.give_back(conn.id());
     window_timer_.set(windows_.due());
 }

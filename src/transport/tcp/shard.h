@@ -90,8 +90,8 @@ class Shard final : public ConnOwner {
     BlockPool& blocks() override { return *context_.options.blocks; }
     std::uint64_t ask_leave(Conn& conn, std::uint64_t wanted) override;
     void give_back_leave(std::uint64_t bytes) override;
-    bool take_turn(const WindowTurns::Window& window) override;
-    void end_turn(Conn& conn, bool acknowledged) override;
+    bool take_window_turn(const WindowTurns::Window& window) override;
+    void end_window_turn(Conn& conn, bool acknowledged) override;
     std::span<std::byte> scratch() override { return scratch_; }
     WriteSize& write_size() override { return write_size_; }
 
@@ -118,7 +118,7 @@ class Shard final : public ConnOwner {
     static void close_older_boots(Peer& peer, BootEpoch epoch);
     void fail_waiting(Peer& peer, const std::string& why);
     void on_tick();
-    void on_turn();
+    void on_limit_due();
     void on_window_due();
     void later(uv::Job job);
 
@@ -140,7 +140,7 @@ class Shard final : public ConnOwner {
     std::vector<std::uint64_t> waiting_;  // connections that may not send now, in the order they began to wait
     std::uint64_t turn_of_ = 0;  // one of them that may send now, once; 0: none
     bool spent_ = false;         // nothing more may leave in this turn
-    uv::Timer turn_timer_;
+    uv::Timer limit_timer_;
     WindowTurns windows_;
     uv::Timer window_timer_;
 };
