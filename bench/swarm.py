@@ -39,10 +39,11 @@ class Blob(collections.namedtuple("Blob", "url digest data")):
 class Swarm:
     """`with Swarm(16, 50) as swarm:` 16 hosts of 50 Mbit/s each way, and a source `hosts[0]` of the same or `source`."""
 
-    def __init__(self, count, mbit, source=None):
+    def __init__(self, count, mbit, source=None, io_threads=1):
         tempfile.tempdir = "/dev/shm"
         self.rig = rig.Rig()
         self.count, self.mbit, self.source = count, mbit, source or mbit
+        self.io_threads = io_threads  # of each node, which would take all processors for its own
         self.hosts = []  # namespaces; the first is the source's
 
     def __enter__(self):
@@ -243,7 +244,7 @@ class Swarm:
             return len(re.findall(rf'"GET /v2/\S*/blobs/{blob.digest}\S* HTTP/1.1" 20\d \d+', f.read()))
 
     def _joined(self, first, flags):
-        nodes, flags = [], ["--io-threads", "1", *flags]  # a node would take all processors for its own
+        nodes, flags = [], ["--io-threads", str(self.io_threads), *flags]
         for number in range(first, len(self.hosts)):
             nodes.append(self.rig.node(f"n{number}", self.hosts[number], self.address(number), flags=flags,
                                        join=nodes[0] if nodes else None))

@@ -164,6 +164,11 @@ def test_liars_among_many_blobs_are_named_and_all_others_finish():
     check(re.search("named: forge, mute, trickle(,|; not asked:) withhold", said), said)
 
 
+def test_io_threads_hand_the_turns_of_a_slow_uplink_to_each_other():
+    """A thread that is not woken leaves its takers waiting, also for the turn of one that was killed."""
+    survived("kill", "--nodes", "8", "--rate", "10", "--size", "3", "--io-threads", "4")
+
+
 def test_a_forger_is_the_only_one_that_has_a_blob_of_a_registry():
     """All went on behind the forged chunks, took the registry for the liar, and never got the blob."""
     said = survived("forge", "--nodes", "6", "--rate", "50", "--size", "8", "--registry")

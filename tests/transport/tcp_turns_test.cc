@@ -60,7 +60,9 @@ TEST_CASE_FIXTURE(FullUplink, "slow takers with older chunks do not keep an idle
     }
 }
 
-TEST_CASE_FIXTURE(FullUplink, "of twenty takers of 10 Mbit/s none waits so long that it calls the sender silent") {
+TEST_CASE_FIXTURE(FullUplink, "of twenty takers of 10 Mbit/s one gets ahead, and none calls the sender silent") {
+    // All had the same share: a chunk that one node alone had was at no second one after 2 s.
+    std::map<std::uint64_t, int> windows;
     std::deque<std::uint64_t> on_the_link{1, 2, 3};
     std::map<std::uint64_t, Instant> last_bytes;
     for (unsigned conn = 1; conn <= 20; ++conn) last_bytes[conn] = now;
@@ -72,6 +74,7 @@ TEST_CASE_FIXTURE(FullUplink, "of twenty takers of 10 Mbit/s none waits so long 
         std::uint64_t conn = on_the_link.front();
         on_the_link.pop_front();
         last_bytes[conn] = now;
+        ++windows[conn];
         if (!takes(conn)) {
             conn = turns.next(now).value();
             REQUIRE(takes(conn));
@@ -79,6 +82,7 @@ TEST_CASE_FIXTURE(FullUplink, "of twenty takers of 10 Mbit/s none waits so long 
         on_the_link.push_back(conn);
     }
     CHECK(millis_of(longest) < 400);
+    CHECK(windows[1] >= 3 * windows[20]);
 }
 
 }  // namespace

@@ -10,6 +10,7 @@ namespace fastreg::transport::tcp {
 
 namespace {
 
+constexpr std::uint64_t kConnsOfShard = 1ULL << 48U;  // ids
 constexpr Duration kTick = 100ms;
 constexpr Duration kSweepEvery = 5s;
 /// After a failed dial: what asks for the same peer meanwhile waits, so that nobody spins.
@@ -36,11 +37,12 @@ void LoopSide::shut() { *gate_ = nullptr; }
 
 void LoopSide::post_job(uv::Job job) { loop_.post(std::move(job)); }
 
-Shard::Shard(std::shared_ptr<ShardGate> gate, ShardContext& context)
-    : gate_(std::move(gate)),
+Shard::Shard(std::size_t index, ShardContext& context)
+    : gate_(context.gates[index]),
       context_(context),
       identity_(context.options.identity),
       loop_(gate_->thread->loop()),
+      conn_ids_(index * kConnsOfShard),
       scratch_(kScratch),
       tick_(loop_, [this] { on_tick(); }),
       limit_timer_(loop_, [this] { on_limit_due(); }),
@@ -330,8 +332,8 @@ void Shard::on_served(Conn& conn, RequestId request, bool ok, std::uint64_t byte
 void Shard::on_closed(Conn& conn, const std::string& why) {
     Peer& peer = peer_of(conn.peer());
     conns_.erase(conn.id());
-    windows_.on_closed(conn.id());
-    window_timer_.set(windows_.due());
+    context_.windows.on_closed(conn.id());
+    window_timer_.set(context_.windows.due());
     if (!conn.dialled()) --context_.inbound;
     if (peer.talk == &conn) peer.talk = nullptr;
     const auto at = std::find_if(peer.conns.begin(), peer.conns.end(),
@@ -396,20 +398,25 @@ void Shard::on_limit_due() {
 }
 
 bool Shard::take_window_turn(const WindowTurns::Window& window) {
-    const bool taken = windows_.take(loop_.now(), window);
-    window_timer_.set(windows_.due());
+    const bool taken = context_.windows.take(loop_.now(), window);
+    window_timer_.set(context_.windows.due());
     return taken;
 }
 
 void Shard::end_window_turn(Conn& conn, bool acknowledged) {
-    acknowledged ? windows_.on_acknowledged(conn.id()) : windows_.give_back(conn.id());
-    window_timer_.set(windows_.due());
+    acknowledged ? context_.windows.on_acknowledged(conn.id()) : context_.windows.give_back(conn.id());
+    window_timer_.set(context_.windows.due());
 }
 
 /// That one takes its turn, which sets the timer for the next.
 void Shard::on_window_due() {
-    if (const auto next = windows_.next(loop_.now())) return conns_.at(*next)->go_on();
-    window_timer_.set(windows_.due());
+    const auto next = context_.windows.next(loop_.now());
+    if (!next) return window_timer_.set(context_.windows.due());
+    const auto& gate = context_.gates[*next / kConnsOfShard];
+    if (gate == gate_) return conns_.at(*next)->go_on();
+    gate->thread->post([gate] {
+        if (gate->shard != nullptr) gate->shard->on_window_due();
+    });
 }
 
 void Shard::on_tick() {

@@ -55,13 +55,16 @@ class LoopSide {
 struct ShardContext {
     TcpTransport::Options options;
     LoopSide* loop_side = nullptr;
+    std::vector<std::shared_ptr<ShardGate>> gates;
     std::atomic<std::size_t> inbound{0};
+    WindowTurns windows;
     std::vector<std::unique_ptr<Worker>> readers;  // cold file ranges
 };
 
 class Shard final : public ConnOwner {
   public:
-    Shard(std::shared_ptr<ShardGate> gate, ShardContext& context);
+    /// `index`: of its gate in the context.
+    Shard(std::size_t index, ShardContext& context);
     /// Closes everything.
     ~Shard() override;
 
@@ -130,7 +133,7 @@ class Shard final : public ConnOwner {
     std::map<NodeId, std::unique_ptr<Peer>> peers_;
     std::map<std::uint64_t, Conn*> conns_;  // by Conn::id
     std::vector<std::unique_ptr<Conn>> graveyard_;
-    std::uint64_t conn_ids_ = 0;
+    std::uint64_t conn_ids_;  // the last one given; no other shard has the same
     std::size_t turn_ = 0;
     Instant next_sweep_;
     RefusalLog refusals_;
@@ -141,7 +144,6 @@ class Shard final : public ConnOwner {
     std::uint64_t turn_of_ = 0;  // one of them that may send now, once; 0: none
     bool spent_ = false;         // nothing more may leave in this turn
     uv::Timer limit_timer_;
-    WindowTurns windows_;
     uv::Timer window_timer_;
 };
 

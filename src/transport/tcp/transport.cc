@@ -41,12 +41,13 @@ struct TcpTransport::Impl {
         }
         FR_ASSERT(options.blocks && options.blocks->block_size() >= kBlockSize);
         context.options = std::move(options);
+        context.gates = gates;
         context.loop_side = &loop_side;
         for (std::size_t i = 0; i < kReaders; ++i) {
             context.readers.push_back(std::make_unique<Worker>("fr-read-ahead"));
         }
-        for (const auto& gate : gates) {
-            gate->thread->call([&] { shards.push_back(std::make_unique<Shard>(gate, context)); });
+        for (std::size_t i = 0; i < gates.size(); ++i) {
+            gates[i]->thread->call([&] { shards.push_back(std::make_unique<Shard>(i, context)); });
         }
     }
 

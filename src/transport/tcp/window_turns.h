@@ -1,9 +1,11 @@
 // Which connection of a slow uplink may write its next window (write_size.h). Three windows keep the link busy; with
 // more, every request waits behind them, and the link's queue overflows. The oldest chunk goes first, so that a taker
-// can soon pass it on, but no taker is left without bytes for long (docs/decisions/0047). One an io thread. A value.
+// can soon pass it on, but no taker is left without bytes for long (docs/decisions/0047).
+// One a node; any io thread. Its lock is taken for each window, and fast links have none.
 #pragma once
 
 #include <cstdint>
+#include <mutex>
 #include <optional>
 #include <vector>
 
@@ -35,6 +37,7 @@ class WindowTurns {
 
     static constexpr std::size_t kAtOnce = 3;
     static constexpr Duration kWaitMax = 150ms;  // behind older chunks; then in the order of waiting
+    static constexpr Duration kLeadMax = 160ms;  // more, behind the oldest of all; after 400 ms a sender is silent
     static constexpr Duration kHoldMax = 120ms;  // all takers that have a turn may be cut off
     /// Takers further away take no turns: three of them would hold a link to less than 36 Mbit/s.
     static constexpr Duration kNear = 12ms;
@@ -44,12 +47,20 @@ class WindowTurns {
         std::uint64_t conn;
         Instant begun;
         Instant overdue;
+        bool first;
     };
     struct Held {
         std::uint64_t conn;
+        Instant begun;
         Instant until;
     };
 
+    // With the mutex held.
+    void end_turn(std::uint64_t conn);
+    [[nodiscard]] std::optional<std::uint64_t> first_in_line(Instant now) const;
+    [[nodiscard]] Instant free_from() const;
+
+    mutable std::mutex mutex_;
     std::vector<Waiting> waiting_;  // a connection once at most
     std::vector<Held> held_;        // the oldest first, kAtOnce at most
 };
