@@ -343,6 +343,7 @@ class Download {
     // While a neighbour is in another zone.
     ZoneShare zone_share_;
     ZonePlace zone_place_;
+    bool behind_gateways_ = false;
     bool gateway_ = false;
     Instant divided_at_{};
     std::size_t divided_among_ = 0;  // holders heard of by then

@@ -115,9 +115,9 @@ void Download::on_have(Instant now, const NodeId& from, const wire::Have& messag
 }
 
 /// Of a blob that passes through, what is offered is not what a reader waits for next, and nobody would get it from
-/// here. Many whole copies in another zone would each send all of it across.
+/// here. Many whole copies in another zone would each send all of it across, and so would one beside the gateways.
 bool Download::takes_offers(const Neighbour& neighbour) const {
-    return window_ == 0 && (!neighbour.far || swarm_.seeds() <= kScarceSeeds);
+    return window_ == 0 && (!neighbour.far || (swarm_.seeds() <= kScarceSeeds && !behind_gateways_));
 }
 
 /// It forgets this node then, and does not say when it is a source like any other again.

@@ -65,7 +65,7 @@ void Download::try_again(Instant now, Outbox& out) {
 }
 
 void Download::dial(Instant now, Outbox& out) {
-    std::vector<NodeId> nodes = swarm_.dial(now, context_);
+    std::vector<NodeId> nodes = swarm_.dial(now, context_, behind_gateways_);
     if (!source_in_sight_ && now >= alive_at_ + kDialWholeCopyAfter) {
         if (const auto node = swarm_.dial_whole_copy(now, context_)) nodes.push_back(*node);
     }

@@ -20,6 +20,7 @@ void Download::take_place_in_zone(const std::vector<Holder>& holders) {
     const auto is_ahead = [&](const Holder& holder) { return !holder.complete && context_.near(holder.node); };
     const auto ahead = static_cast<std::size_t>(std::ranges::count_if(holders, is_ahead));
     zone_place_.on_ahead(ahead, xxh3_64(context_.self.bytes));
+    if (zone_place_.counts(context_.near_members, ahead)) behind_gateways_ = !zone_place_.lane();
 }
 
 void Download::share_with_zone(Instant now) {
@@ -29,6 +30,7 @@ void Download::share_with_zone(Instant now) {
     const std::vector<NodeId> others = swarm_.near_downloaders(context_);
     const bool by_place = zone_place_.counts(context_.near_members, others.size());
     gateway_ = by_place && zone_place_.lane();
+    behind_gateways_ = by_place && !gateway_;
     const Duration usual = pacing_.tau() * kSpreadWithin + crossing * kCrossWithin;
     if (now >= abroad_.at + std::max(kPatienceMin, gateway_ ? usual / kGatewaysSooner : usual)) {
         if (!by_place) {
@@ -77,8 +79,15 @@ void Download::note_late_chunks() {
     }
 }
 
+/// Where chunks cross quickly the link has room for one that crosses twice.
 Instant Download::beyond_share_from() const {
-    return gateway_ && pacing_.measured() ? context_.standstill.from(context_.silent_after()) : Instant::never();
+    if (!gateway_ || !pacing_.measured()) return Instant::never();
+    Duration patience = context_.silent_after();
+    for (const auto& [node, neighbour] : swarm_.all()) {
+        const Peer* peer = neighbour.far ? context_.find_peer(node) : nullptr;
+        if (peer != nullptr && peer->service().count() > 0) patience = std::min(patience, peer->service() * 2);
+    }
+    return context_.standstill.from(std::max(patience, context_.silent_after() / 4));
 }
 
 /// Its whole zone may wait for the share of a gateway that is gone. They are few, and each asks for one at a time.

@@ -9,6 +9,8 @@ namespace fastreg::transfer {
 namespace {
 /// Neighbours in other zones, of which this node fetches its share (zone_share.h). With two, ten zones took 7 % longer.
 constexpr std::size_t kFarNeighbours = 5;
+/// Of one that has no share, to see when the gateways are gone. Each takes the place of one that would give chunks.
+constexpr std::size_t kFarBehindGateways = 1;
 /// Complete holders that are dialled before anybody else.
 constexpr std::size_t kSeedsDialled = 2;
 /// There are as many places as dials, so the last free ones take long to find, and each try may need a new link.
@@ -39,7 +41,7 @@ bool Swarm::guessed(const NodeId& node) const {
     return neighbour == neighbours_.end() || !neighbour->second.answered;
 }
 
-std::vector<NodeId> Swarm::dial(Instant now, Context& context) {
+std::vector<NodeId> Swarm::dial(Instant now, Context& context, bool behind_gateways) {
     std::vector<NodeId> chosen;
     std::size_t open = dialled();
     if (open >= context.options.dial || neighbours_.size() >= context.options.neighbours_max) return chosen;
@@ -67,7 +69,8 @@ std::vector<NodeId> Swarm::dial(Instant now, Context& context) {
         return std::tie(a.rank, a.tie) < std::tie(b.rank, b.tie);
     });
     // The far ones that are lacking go before the near that have only parts, unless whole copies are at hand.
-    const std::size_t far_wanted = seeds < kSeedsDialled ? kFarNeighbours : 0;
+    const std::size_t far_usual = behind_gateways ? kFarBehindGateways : kFarNeighbours;
+    const std::size_t far_wanted = seeds < kSeedsDialled ? far_usual : 0;
     const auto from_rank = [&](Rank rank) { return std::ranges::lower_bound(choices, rank, {}, &Choice::rank); };
     const auto far = from_rank(Rank::far_seed);
     const auto lacking = static_cast<std::ptrdiff_t>(far_wanted - std::min(far_wanted, far_count()));

@@ -54,8 +54,8 @@ class Swarm {
     void on_candidate(const NodeId& node, bool complete, bool guessed = false);
     /// Nobody has named it, and it has not said that it has anything.
     [[nodiscard]] bool guessed(const NodeId& node) const;
-    /// Whom to dial now; each becomes a neighbour that has not answered.
-    [[nodiscard]] std::vector<NodeId> dial(Instant now, Context& context);
+    /// Whom to dial now; each becomes a neighbour that has not answered. `behind_gateways`: see ZonePlace.
+    [[nodiscard]] std::vector<NodeId> dial(Instant now, Context& context, bool behind_gateways = false);
     /// One more, whatever its back-off: up to two beyond the limits, and one a second at most.
     [[nodiscard]] std::optional<NodeId> dial_whole_copy(Instant now, Context& context);
     /// That candidate, also up to two beyond the limits; false when it is not to be dialled now.

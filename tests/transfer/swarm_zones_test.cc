@@ -42,6 +42,13 @@ TEST_CASE("half of the dialled are far, so that the zones stay one swarm") {
     CHECK(dialled.front() == node(41));  // the only whole copy
 }
 
+TEST_CASE("behind the gateways of a large zone a node dials one that is far") {
+    // Half of its neighbours had chunks that it may not ask for, and it stood for 565 ms among the others.
+    Zoned rig(1);
+    for (unsigned n = 1; n <= 80; ++n) rig.swarm.on_candidate(node(n), false);
+    CHECK(rig.near_of(rig.swarm.dial(Instant{1'000'000'000}, rig.context, true)) == 9);
+}
+
 TEST_CASE("nobody far is dialled where the own zone has the blob") {
     Zoned rig(1);
     for (unsigned n = 1; n <= 80; ++n) rig.swarm.on_candidate(node(n), true);
@@ -155,7 +162,7 @@ TEST_CASE("others fetch what the gateways of a large zone do not bring" * doctes
     CHECK(sim.crossed() < 2);
 }
 
-TEST_CASE("a gateway that has stood for 200 ms asks for one chunk of another's share") {
+TEST_CASE("a gateway that has stood for 50 ms at a quick link asks for one chunk of another's share") {
     // A whole zone stood for 800 ms, until the share of a dead gateway counted as late.
     CoreRig rig(64);
     for (unsigned n = 1; n <= 120; ++n) {
@@ -172,7 +179,7 @@ TEST_CASE("a gateway that has stood for 200 ms asks for one chunk of another's s
     rig.finish();
     REQUIRE(rig.all<Have>().size() < 16);
     rig.out.clear();
-    rig.wait(199ms);
+    rig.wait(49ms);
     CHECK(rig.all<FetchChunk>().empty());
     rig.wait(20ms);
     CHECK(rig.all<FetchChunk>().size() == 1);
