@@ -14,6 +14,7 @@
 #include "transfer/chain_pause.h"
 #include "transfer/chain_trust.h"
 #include "transfer/context.h"
+#include "transfer/only_copies.h"
 #include "transfer/pacing.h"
 #include "transfer/picker.h"
 #include "transfer/preemption.h"
@@ -100,6 +101,7 @@ class Download {
     [[nodiscard]] bool complete() const { return size_ && opened_ && window_ == 0 && have_.full(); }
     [[nodiscard]] std::uint64_t verified_run(std::uint64_t offset) const;
     [[nodiscard]] std::size_t counted() const { return requests_.counted(); }
+    [[nodiscard]] OnlyCopies& only_copies() { return only_copies_; }
     /// Up to three neighbours that have the chunk, at random, for BUSY.
     [[nodiscard]] std::vector<NodeId> others_with(ChunkIndex chunk, const NodeId& asker);
     [[nodiscard]] const Swarm& swarm() const { return swarm_; }
@@ -328,6 +330,7 @@ class Download {
     Preemption preemption_;
     Requests requests_;
     Pacing pacing_;
+    OnlyCopies only_copies_;
     SecondCopies second_copies_;
     UrgentWindow urgent_;
     Duration round_trip_;

@@ -198,10 +198,14 @@ void Download::on_stored(Instant now, const NodeId& from, ChunkIndex chunk, Outb
         const auto gives_it = [&](const auto& one) {
             return one.first != from && !one.second.offering && one.second.has.has(chunk);
         };
-        if (std::ranges::none_of(swarm_.all(), gives_it) && !context_.offering.contains(digest_)) flush_haves(out);
+        const bool only_copy = std::ranges::none_of(swarm_.all(), gives_it);
+        if (only_copy && !context_.offering.contains(digest_)) flush_haves(out);
         // A first source waits for it, and offers the next one.
         const Neighbour* source = swarm_.find(from);
-        if (source != nullptr && source->offering) context_.send(out, from, wire::Have{digest_, {chunk}});
+        if (source != nullptr && source->offering) {
+            context_.send(out, from, wire::Have{digest_, {chunk}});
+            if (only_copy) only_copies_.on_got(chunk);
+        }
     }
     out.push_back(Have{digest_, chunk});
     report_progress(out);

@@ -107,11 +107,12 @@ bool Download::take_offer(Instant now, Outbox& out) {
         auto& offered = neighbour.offered;
         for (auto it = offered.begin(); it != offered.end();) {
             const ChunkIndex chunk = *it;
-            if (!picker_.is_open(chunk)) {
+            if (have_.has(chunk) || requests_.asked(node, chunk)) {
                 it = offered.erase(it);
                 continue;
             }
-            if (!trust_.usable(chunk) || !context_.peer(node).usable(now)) {
+            // Another one that is asked for it may refuse.
+            if (!picker_.is_open(chunk) || !trust_.usable(chunk) || !context_.peer(node).usable(now)) {
                 ++it;
                 continue;
             }

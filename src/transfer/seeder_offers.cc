@@ -207,9 +207,7 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const Digest& di
     const auto leech = seed.leeches.find(from);
     if (leech != seed.leeches.end()) leech->second.hear(now);
     if (!seed.offering || leech == seed.leeches.end() || leech->second.declined) return Asked::freely;
-    const auto is_first_copy = [&](const OpenOffer& offer) {
-        return !offer.spare && now < offer.opened + UnofferedRequest::kFirstCopyAlone;
-    };
+    const auto is_young = [&](const OpenOffer& offer) { return now < offer.opened + UnofferedRequest::kCopyAlone; };
     UnofferedRequest request{.urgent = urgent,
                              .open_to_asker = leech->second.open,
                              .room = may_offer(now, seed),
@@ -219,7 +217,7 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const Digest& di
                              .waits_for_registry = seed.still_comes(now) && line_.empty(),
                              .open = open_offers(),
                              .asker_has_open = std::ranges::count(seed.open, from, &OpenOffer::to) > 0,
-                             .first_copy_open = std::ranges::any_of(seed.open, is_first_copy),
+                             .young_one_open = std::ranges::any_of(seed.open, is_young),
                              .has_copy = seed.first_copies.copies(chunk) > 0};
     const Instant fresh = now - request.time_to_pass_on(pace_, !line_.empty());
     request.just_taken = seed.first_copies.taken_after(chunk, fresh);

@@ -14,10 +14,14 @@ void Transfer::Impl::on_get_chunk(Instant now, const NodeId& from, const wire::G
         const Seeder::Asked asked = seeder.on_asked(now, from, m.digest, m.chunk, m.urgent);
         const std::vector<NodeId> others = download != nullptr ? download->others_with(m.chunk, from)
                                                                : seeder.others_with(m.digest, m.chunk, from);
+        wire::GetChunk get = m;
+        get.stalled |= download != nullptr && download->only_copies().has(m.chunk);  // or all soon are
         if (asked == Seeder::Asked::elsewhere) {
             context.send(out, from, wire::Busy{m.request, m.digest, others});
-        } else if (!uploader.on_get_chunk(now, from, m, asked == Seeder::Asked::offered, others, out)) {
+        } else if (!uploader.on_get_chunk(now, from, get, asked == Seeder::Asked::offered, others, out)) {
             seeder.on_served(now, from, m.digest, m.chunk, false, out);
+        } else if (download != nullptr) {
+            download->only_copies().on_given(m.chunk);
         }
     } else {
         context.send(out, from, wire::NotHere{m.request, m.digest, download == nullptr});

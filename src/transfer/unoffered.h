@@ -23,7 +23,7 @@ struct UnofferedRequest {
     bool waits_for_registry = false;  // which has given some of this blob lately; and no blob waits for room to offer
     std::size_t open = 0;             // offers of all blobs whose nodes have not yet said that they have the chunk
     bool asker_has_open = false;      // one of them, of this blob, is to the node that asks
-    bool first_copy_open = false;     // one of them, of this blob, is no spare copy, and younger than kFirstCopyAlone
+    bool young_one_open = false;      // one of them, of this blob, is younger than kCopyAlone
 
     bool under_way = false;  // the chunk is offered to another node, which has time left to pass it on
     bool stuck = false;      // or to one whose time is over
@@ -47,18 +47,18 @@ struct UnofferedRequest {
     }
 
     /// Not served by that rule, it may get a spare copy: the registry is slower than the uplink, and all wait for the
-    /// same few chunks. The registry's next one waits behind three such at most (docs/decisions/0040).
+    /// same few chunks. One at a time, and more only beside those of slow takers (docs/decisions/0040).
     [[nodiscard]] bool gets_spare_copy() const {
         // It waits for the registry, and what it was told of copies may be a lie. But if all were served who ask now,
         // the registry's next chunks would queue behind them: this copy is an open offer (docs/decisions/0039).
         if (between_offers) return !waits_for_turn;
-        // Beside a first copy the uplink has no time to spare (docs/decisions/0046).
-        return waits_for_registry && !first_copy_open && open < kOpenSpare && !asker_has_open;
+        // Beside another copy the uplink has no time to spare (docs/decisions/0046, 0048).
+        return waits_for_registry && !young_one_open && open < kOpenSpare && !asker_has_open;
     }
 
     static constexpr std::size_t kOpenEach = 4;
     static constexpr std::size_t kOpenSpare = 4;
-    static constexpr Duration kFirstCopyAlone = 250ms;  // then its taker may be what is slow
+    static constexpr Duration kCopyAlone = 250ms;  // then its taker may be what is slow
 };
 
 }  // namespace fastreg::transfer

@@ -213,9 +213,9 @@ TEST_CASE("a fetcher with nothing else to send gives a reader the chunk that a s
     CHECK(asks(other, 11));
 }
 
-TEST_CASE("a fetcher that waits for its registry has four copies under way at most, to different nodes") {
-    // When it took on all who asked, the first copy of the next chunk left 270 ms late. When it took on one, its uplink
-    // was idle while nodes stood for 500 ms.
+TEST_CASE("a fetcher that waits for its registry gives one copy at a time, and a second beside a slow one") {
+    // When it took on all who asked, the first copy of the next chunk left 270 ms late. With four at 10 Mbit/s, it
+    // arrived after 600 ms.
     Fetcher rig;
     for (unsigned n = 4; n <= 6; ++n) rig.interest(n);
     rig.comes(0);
@@ -231,8 +231,8 @@ TEST_CASE("a fetcher that waits for its registry has four copies under way at mo
     SUBCASE("when the first one has arrived: beside them it took eight chunk times") {
         CHECK_FALSE(served(others[0]));
         rig.take(first, 0);
-        for (std::size_t i = 0; i < 4; ++i) CHECK(served(others[i]));
-        CHECK_FALSE(served(others[4]));
+        CHECK(served(others[0]));
+        CHECK_FALSE(served(others[1]));
     }
     SUBCASE("one for each") {
         rig.comes(1);
@@ -241,6 +241,7 @@ TEST_CASE("a fetcher that waits for its registry has four copies under way at mo
         rig.take(second, 1);
         std::erase(others, second);
         CHECK(served(others[0], 0));
+        rig.wait(250ms);
         CHECK_FALSE(served(others[0], 1));
         CHECK(served(others[1], 1));
     }
@@ -502,4 +503,36 @@ TEST_CASE("a lapsed offer goes to another node") {
     rig.core.on_link_down(rig.now, first_to, rig.out);
     rig.wait(3s);
     for (const auto& [to, offer] : rig.sent<wire::Offer>()) CHECK(to != first_to);
+}
+
+TEST_CASE("a chunk that its source gave to this node alone leaves twice, though all slots are taken") {
+    // Its holder sent the seventh copy of another, and refused it for 900 ms; then the swarm had nothing else to fetch.
+    CoreRig rig(16);
+    const std::uint64_t size = rig.grid.blob_size();
+    ChunkMap had(16);
+    had.set(0);
+    rig.start(true, had);
+    rig.offering_source(1);
+    rig.core.on_message(rig.now, node(1), wire::Offer{rig.digest, size, 5}, rig.out);
+    rig.arrive(rig.all<FetchChunk>().at(0));
+    for (unsigned n = 10; n < 30; ++n) {
+        rig.core.on_message(rig.now, node(n), wire::GetChunk{1, rig.digest, size, n < 20 ? 0U : 5U, false}, rig.out);
+    }
+    CHECK(std::ranges::count(rig.all<ServeChunk>(), 0U, &ServeChunk::chunk) == 4);
+    CHECK(std::ranges::count(rig.all<ServeChunk>(), 5U, &ServeChunk::chunk) == 2);
+}
+
+TEST_CASE("an offer of a chunk that another node was asked for is taken when that one refuses") {
+    CoreRig rig(16);
+    ChunkMap one(16);
+    one.set(5);
+    rig.start();
+    rig.offering_source(1);
+    rig.source(2, one);
+    const FetchChunk first = rig.all<FetchChunk>().at(0);
+    rig.core.on_message(rig.now, node(1), wire::Offer{rig.digest, rig.grid.blob_size(), 5}, rig.out);
+    CHECK(rig.all<FetchChunk>().size() == 1);
+    rig.core.on_message(rig.now, node(2), wire::Busy{first.request, rig.digest, {}}, rig.out);
+    CHECK(rig.all<FetchChunk>().back().from == node(1));
+    CHECK(rig.all<FetchChunk>().back().chunk == 5);
 }

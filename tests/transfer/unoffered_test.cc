@@ -36,7 +36,7 @@ TEST_CASE("spare copies are given behind a registry alone, while few offers are 
     CHECK(request.gets_spare_copy());
     SUBCASE("a whole copy is what all wait for") { request.waits_for_registry = false; }
     SUBCASE("the uplink is busy") { request.open = 4; }
-    SUBCASE("all wait for a new chunk that is on its way") { request.first_copy_open = true; }
+    SUBCASE("all wait for a new chunk that is on its way") { request.young_one_open = true; }
     SUBCASE("it has one") { request.asker_has_open = true; }
     CHECK_FALSE(request.gets_spare_copy());
 }
