@@ -7,6 +7,7 @@
 #include <optional>
 #include <vector>
 
+#include "base/block_pool.h"
 #include "base/chain.h"
 #include "base/chunk_map.h"
 #include "base/digest.h"
@@ -100,8 +101,8 @@ class ChunkLanding {
     /// partial()->link_before(index + 1). `start` as in create().
     [[nodiscard]] static Result<std::shared_ptr<ChunkLanding>> first_hand(
         std::shared_ptr<Partial> partial, ChunkIndex index, ByteView start);
-    /// Loop thread. As create(), but the bytes are only hashed: `stored` says that the link holds, and the partial is
-    /// as it was.
+    /// Loop thread. As create(), but the bytes stay in memory: `stored` says that the link holds, and the partial is
+    /// as it was. Errc::busy when there is no memory.
     [[nodiscard]] static Result<std::shared_ptr<ChunkLanding>> trial(
         std::shared_ptr<Partial> partial, ChunkIndex index, ByteView start, ByteView end);
     ~ChunkLanding();
@@ -111,6 +112,8 @@ class ChunkLanding {
     [[nodiscard]] const std::shared_ptr<Partial>& partial() const { return partial_; }
     [[nodiscard]] ChunkIndex index() const { return index_; }
     [[nodiscard]] bool is_trial() const { return trial_; }
+    /// Once a trial has ended: its bytes.
+    [[nodiscard]] Block take_tried() { return std::move(tried_); }
     /// Once it ended: what the disk said; 0 when it said nothing.
     [[nodiscard]] int os_errno() const { return os_errno_; }
 
@@ -132,6 +135,7 @@ class ChunkLanding {
     bool trial_ = false;
     // The lane's own.
     ChunkHasher hasher_;
+    Block tried_;
     bool owns_chunk_ = false;
     bool ended_ = false;
     int os_errno_ = 0;

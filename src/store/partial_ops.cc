@@ -123,7 +123,10 @@ std::optional<PartialOps::Landed> PartialOps::try_only(ChunkLanding& landing, st
     if (offset != landing.hasher_.fed() || data.size() > whole - offset) {
         return end(landing, ChunkOutcome::bad_checksum, false);
     }
-    landing.hasher_.update(data);
+    landing.tried_.set_filled(offset + data.size());
+    const auto copy = landing.tried_.filled().subspan(offset);
+    std::ranges::copy(data, copy.begin());
+    landing.hasher_.update(copy);
     if (landing.hasher_.fed() < whole) return std::nullopt;
     return end(landing, landing.hasher_.holds(landing.end_) ? ChunkOutcome::stored : ChunkOutcome::bad_link, false);
 }

@@ -124,11 +124,12 @@ class Download {
         const NodeId* node = nullptr;
         Neighbour* neighbour = nullptr;
     };
-    /// Of a node whose chunk did not fit.
+    /// Of a node whose chunk did not fit, or whose links are compared with ours.
     struct Dissent {
         ChunkIndex chunk = 0;
-        unsigned times = 0;
+        unsigned times = 0;                    // that it differed; 0: not yet
         bool apart = false;                    // a neighbour whose chunks are not asked for
+        bool only_said = false;                // in a Have: no chunk of its speaks against the chain
         ChunkMap has{};                        // by its own chain
         std::optional<ChunkIndex> asked{};     // for its links from the end of this chunk on
         std::optional<ChunkIndex> deciding{};  // between its chain and ours
@@ -288,6 +289,11 @@ class Download {
 
     // download_dissent.cc
     void on_dissent(Instant now, const NodeId& sender, ChunkIndex chunk, Outbox& out);
+    void keep_apart(Instant now, const NodeId& node, Dissent& dissent, Outbox& out);
+    /// Its neighbours need then fetch no chunk to learn that they go by another chain.
+    void add_deciding_links(wire::Have& have) const;
+    void take_deciding_links(Instant now, const NodeId& from, const wire::Have& have, Outbox& out);
+    void compare_chains(const NodeId& node, Neighbour& source, ChunkIndex chunk, Outbox& out);
     void question(const NodeId& node, Dissent& dissent, ChunkIndex from, Outbox& out);
     /// False when the page answers no question().
     bool take_answer(Instant now, const NodeId& from, const wire::ChainPage& page, Outbox& out);
@@ -298,6 +304,7 @@ class Download {
     void on_trial(Instant now, const NodeId& from, ChunkIndex chunk, bool held, Outbox& out);
     void take_back(const NodeId& whole_copy, Outbox& out);
     bool ask_deciding(Instant now, const std::vector<Choice>& peers, Outbox& out);
+    bool land_tried(Instant now, Outbox& out);
     void end_dissent(Outbox& out);
 
     // download_pass.cc
@@ -368,6 +375,7 @@ class Download {
     std::map<NodeId, Suspect> suspects_;
     std::map<NodeId, Dissent> dissent_;           // under this chain
     std::optional<ChunkIndex> deciding_;          // of the last dissent
+    std::optional<Request> won_;                  // the last trial that held, until its bytes are landed
     std::map<NodeId, unsigned> damaged_;          // failed checksums by sender
     std::set<NodeId> doubted_givers_;             // of the chain that was set aside last, with a chunk against it
     Instant chain_aside_at_{};

@@ -198,7 +198,7 @@ void Download::ask_chain_of(Instant now, const NodeId& node, Neighbour& neighbou
 
 ChainPause Download::chain_pause(Instant now) const {
     const auto credible = [&](const auto& one) { return !context_.peer(one.first).convicted(now); };
-    const auto apart = [&](const auto& one) { return one.second.apart && credible(one); };
+    const auto apart = [&](const auto& one) { return one.second.apart && !one.second.only_said && credible(one); };
     return {.now = now,
             .trust = trust_,
             .swarm = swarm_,

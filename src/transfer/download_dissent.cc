@@ -23,16 +23,56 @@ void Download::on_dissent(Instant now, const NodeId& sender, ChunkIndex chunk, O
         if (trust_.givers().empty()) return;
     }
     Dissent& dissent = dissent_[sender];
-    dissent = {.chunk = chunk, .times = dissent.times + 1, .apart = !whole_copy};
+    dissent = {.chunk = chunk, .times = dissent.times + 1};
     if (whole_copy) {
         dissent.has = ChunkMap(grid_.count(), true);
-    } else {  // it stays a neighbour, so that each hears when the other has changed its mind
-        forget_requests_of(now, sender, true, out);
-        picker_.on_map_gone(neighbour->has);
-        dissent.has = std::exchange(neighbour->has, ChunkMap(grid_.count()));
-        neighbour->offered.clear();
+    } else {
+        keep_apart(now, sender, dissent, out);
     }
     question(sender, dissent, chunk == 0 ? 0 : chunk - 1, out);
+}
+
+/// It stays a neighbour, so that each hears when the other has changed its mind.
+void Download::keep_apart(Instant now, const NodeId& node, Dissent& dissent, Outbox& out) {
+    Neighbour& neighbour = *swarm_.find(node);
+    forget_requests_of(now, node, true, out);
+    picker_.on_map_gone(neighbour.has);
+    dissent.apart = true;
+    dissent.has = std::exchange(neighbour.has, ChunkMap(grid_.count()));
+    neighbour.offered.clear();
+}
+
+void Download::add_deciding_links(wire::Have& have) const {
+    if (!have.links.empty()) return;  // the chain still grows
+    have.offset = trust_.offset_of(*deciding_ - 1);
+    for (const ByteView link : {trust_.start_of(*deciding_), trust_.end_of(*deciding_)}) {
+        have.links.insert(have.links.end(), link.begin(), link.end());
+    }
+}
+
+void Download::take_deciding_links(Instant now, const NodeId& from, const wire::Have& have, Outbox& out) {
+    if (!trust_.whole() || trust_.givers().empty()) return;
+    const Neighbour& neighbour = *swarm_.find(from);
+    if (neighbour.complete || !is_heard(now, from, neighbour)) return;
+    const std::size_t width = link_size(digest_.alg);
+    const auto before = static_cast<ChunkIndex>(have.offset / width);
+    const ChunkIndex chunk = before + 1;
+    if (trust_.deciding_chunk(before, have.links) != chunk || std::ranges::count(have.chunks, chunk) == 0) return;
+    const ByteView start = ByteView(have.links).first(width);
+    Dissent& dissent = dissent_[from];
+    if (dissent.apart || dissent.times >= kExcusesMax) return;
+    dissent = {.chunk = chunk, .times = dissent.times + 1, .only_said = true, .deciding = chunk};
+    dissent.start.assign(start.begin(), start.end());
+    keep_apart(now, from, dissent, out);
+}
+
+/// Beside the request for a chunk that it offers: the one true source would else spend its uplink on the deceived.
+void Download::compare_chains(const NodeId& node, Neighbour& source, ChunkIndex chunk, Outbox& out) {
+    if (!source.complete || source.gave_chunk || dissent_.contains(node)) return;
+    if (!trust_.whole() || trust_.givers().empty() || trust_.givers().contains(node)) return;
+    if (std::exchange(source.compared, true)) return;
+    Dissent& dissent = dissent_[node] = {.chunk = chunk, .has = ChunkMap(grid_.count(), true)};
+    question(node, dissent, chunk == 0 ? 0 : chunk - 1, out);
 }
 
 void Download::question(const NodeId& node, Dissent& dissent, ChunkIndex from, Outbox& out) {
@@ -54,6 +94,12 @@ bool Download::take_answer(Instant now, const NodeId& from, const wire::ChainPag
         const ByteView start = ByteView(page.links).subspan((*dissent.deciding - 1 - first) * width, width);
         dissent.start.assign(start.begin(), start.end());
         deciding_ = dissent.deciding;
+        if (dissent.times == 0) {  // as if its chunk had come: it is no neighbour any more, and has its trial
+            auto kept = dissent_.extract(it);
+            kept.mapped().times = 1;
+            suspect(now, from, kept.mapped().chunk, out);
+            dissent_.insert(std::move(kept));
+        }
     } else if (page.links.size() + width > wire::kChainPageMax) {
         question(from, dissent, first + static_cast<ChunkIndex>(page.links.size() / width) - 1, out);
     }
@@ -76,11 +122,12 @@ bool Download::stays_apart(const NodeId& from, const wire::Map& map, Outbox& out
     }
     cancel_withdrawn(from, ChunkMap(grid_.count()), out);
     const bool for_good = dissent.times >= kExcusesMax && !map.complete;
-    dissent = {.times = dissent.times, .apart = for_good, .has = ChunkMap(grid_.count())};
+    dissent = {.times = dissent.times, .apart = for_good, .only_said = dissent.only_said};
+    dissent.has = ChunkMap(grid_.count());
     return for_good;
 }
 
-/// The deciding chunk by the other one's links, of who says that it has it. It is checked and not kept.
+/// The deciding chunk by the other one's links, of who says that it has it.
 bool Download::ask_trial(Instant now, Outbox& out) {
     if (dissent_.empty() || trust_.givers().empty()) return false;
     const auto under_way = [&](const Request& request) { return request.trial && now < request.sent + kTrialAlone; };
@@ -127,6 +174,19 @@ void Download::take_back(const NodeId& whole_copy, Outbox& out) {
     neighbour.won_trial = neighbour.had_all = true;
     greet(whole_copy, out);
     assume_whole(neighbour);
+}
+
+/// The bytes of the trial that held are still here. Whose links they have, the store checks as of any other chunk.
+bool Download::land_tried(Instant now, Outbox& out) {
+    if (!won_ || !trust_.usable(won_->chunk)) return false;
+    const Request won = *std::exchange(won_, std::nullopt);
+    if (!picker_.is_open(won.chunk)) return false;
+    picker_.close(won.chunk);
+    Request& request = requests_.add(now, context_, won.from, won.chunk);
+    requests_.landed(context_, request);
+    request.tried = true;
+    out.push_back(order_for(request));
+    return true;
 }
 
 /// By the own links, before its turn: those that go by the other chain can then have their trial.

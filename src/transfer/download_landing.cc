@@ -62,9 +62,19 @@ bool Download::on_chunk(Instant now, const NodeId& from, RequestId id, const Chu
     const ChunkIndex chunk = request->chunk;
     Peer& peer = context_.peer(from);
     if (request->trial && (end.outcome == ChunkOutcome::stored || end.outcome == ChunkOutcome::bad_link)) {
+        const bool held = end.outcome == ChunkOutcome::stored;
+        if (held && window_ == 0) {
+            won_ = *request;
+            credit(now, from, end);
+        }
         peer.on_byte(now);
         end_request(id);
-        on_trial(now, from, chunk, end.outcome == ChunkOutcome::stored, out);
+        on_trial(now, from, chunk, held, out);
+        return true;
+    }
+    if (request->tried) {  // if it does not fit, a third chain was taken meanwhile: no fault of its sender's
+        end_request(id);
+        if (end.outcome == ChunkOutcome::stored) on_stored(now, from, chunk, out);
         return true;
     }
     if (mutant(Mutant::have_before_verified)) fresh_since_ = std::min(fresh_since_, now), fresh_.push_back(chunk);

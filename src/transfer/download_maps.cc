@@ -96,7 +96,10 @@ void Download::on_map(Instant now, const NodeId& from, const wire::Map& message,
 void Download::on_have(Instant now, const NodeId& from, const wire::Have& message, Outbox& out) {
     Neighbour* neighbour = swarm_.find(from);
     if (neighbour == nullptr || !neighbour->answered || !size_ || over_) return;
-    if (!message.links.empty()) take_new_links(now, from, *neighbour, message);
+    if (!message.links.empty()) {
+        take_new_links(now, from, *neighbour, message);
+        take_deciding_links(now, from, message, out);
+    }
     ChunkMap* const apart = kept_apart(from);
     for (const ChunkIndex chunk : message.chunks) {
         if (chunk >= grid_.count()) {
@@ -163,6 +166,7 @@ void Download::flush_haves(Outbox& out) {
             // Nor does anybody ask for what he has.
             if (!neighbour.offering && neighbour.has.has(chunk)) continue;
             have.chunks.push_back(chunk);
+            if (chunk == deciding_) add_deciding_links(have);
             if (have.chunks.size() < wire::kHaveMax) continue;
             context_.send(out, node, std::exchange(have, {digest_, {}}));
         }

@@ -83,7 +83,7 @@ bool Download::request_one(Instant now, Outbox& out) {
     };
     const auto asks = [&](Ask kind) {
         switch (kind) {
-            case Ask::trial: return ask_trial(now, out);
+            case Ask::trial: return land_tried(now, out) || ask_trial(now, out);
             case Ask::passing: return ask_passing(now, peers(), out);
             case Ask::offered: return take_offer(now, out);
             case Ask::deciding: return ask_deciding(now, peers(), out);
@@ -117,6 +117,7 @@ bool Download::take_offer(Instant now, Outbox& out) {
                 continue;
             }
             offered.erase(it);
+            compare_chains(node, neighbour, chunk, out);
             Request& request = ask(now, node, chunk, false, false, out);
             request.offered = true;
             // One of them has a place among our own requests. More would leave none to ask other nodes, and nodes that

@@ -75,7 +75,8 @@ FetchChunk Download::order_for(const Request& request) const {
             .urgent = is_urgent(request),
             .stalled = request.stalled,
             .second_copy = request.extra,
-            .trial = request.trial};
+            .trial = request.trial,
+            .tried = request.tried};
 }
 
 void Download::on_busy(Instant now, const NodeId& from, const wire::Busy& message, Outbox& out) {

@@ -38,6 +38,7 @@ struct Neighbour {
         std::uint32_t generation = 0;  // ChainTrust's
         std::size_t bytes = 0;         // 0: it has not asked
     } told;
+    bool compared = false;  // its links with those of another giver
     bool withdrew = false;  // chunks, and may go by other links since
     bool won_trial = false;  // as a whole copy: it stays a source though it has no place for this node
     bool had_all = false;   // by its word: then it has no excuse for its links

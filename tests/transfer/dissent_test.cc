@@ -41,6 +41,10 @@ struct Dissent : CoreRig {
         for (const Blame& blame : all<Blame>()) nodes.push_back(blame.node);
         return nodes;
     }
+    [[nodiscard]] wire::Have have_with_links(ChunkIndex chunk, ByteView links) const {
+        const ByteView around = links.subspan((chunk - 1) * 32, grid.is_last(chunk) ? 32 : 64);
+        return {digest, {chunk}, (chunk - 1) * 32, {around.begin(), around.end()}};
+    }
     /// From node 1 alone.
     void to_the_end() {
         std::erase_if(out, [](const Action& action) { return std::holds_alternative<FetchChunk>(action); });
@@ -174,4 +178,77 @@ TEST_CASE("the whole copy that wins a trial is a source again, though its place 
     rig.finish();
     CHECK(rig.all<Completed>().size() == 1);
     CHECK(rig.named() == std::vector{node(1)});
+}
+
+TEST_CASE("the chunk of a trial that held is stored when the true links are here, and not sent again") {
+    // It moved three times for each hop that the truth made: 1,000 nodes went by a forged chain for 2 s.
+    Dissent rig(Deceived::we);
+    rig.answer_chain(2, rig.truth);
+    rig.arrive(rig.asked_of(2).at(0));
+    rig.map(2, rig.grid.blob_size(), rig.some);
+    rig.answer_chain(2, rig.truth);
+    const FetchChunk kept = rig.asked_of(2).at(1);
+    REQUIRE(kept.tried);
+    CHECK(kept.chunk == 15);
+    CHECK(rig.fits(kept, rig.truth));
+    SUBCASE("its neighbours hear by which links") {
+        rig.source(3, ChunkMap(16));
+        rig.arrive(kept);
+        rig.wait(50ms);
+        CHECK(rig.sent<wire::Have>().at(0).second == rig.have_with_links(15, rig.truth));
+    }
+    SUBCASE("if it does not fit after all, nobody is to blame") {
+        rig.arrive(kept, ChunkOutcome::bad_link);
+        rig.map(2, rig.grid.blob_size());
+        rig.finish();
+        CHECK(rig.all<Completed>().size() == 1);
+        CHECK(rig.named() == std::vector{node(1)});
+    }
+}
+
+TEST_CASE("who tells of the deciding chunk with other links has its trial at once, and with the same ones none") {
+    for (const ChunkIndex joins : {9U, 15U}) {
+        for (const Deceived who : {Deceived::we, Deceived::sender}) {
+            Dissent rig(who, 16, joins);
+            rig.source(3, ChunkMap(16));
+            rig.core.on_message(rig.now, node(3), rig.have_with_links(joins, rig.truth), rig.out);
+            REQUIRE(rig.asked_of(3).size() == 1);
+            CHECK(rig.asked_of(3)[0].trial == (who == Deceived::we));
+            CHECK(rig.fits(rig.asked_of(3)[0], rig.truth));
+        }
+    }
+}
+
+TEST_CASE("links in a Have that are cut short, or lie anywhere, lead to no trial") {
+    Dissent rig(Deceived::we);
+    rig.source(3, ChunkMap(16));
+    for (const std::uint32_t offset : {0U, 7U, 14U * 32, 15U * 32, UINT32_MAX}) {
+        rig.core.on_message(rig.now, node(3), wire::Have{rig.digest, {15}, offset, Bytes(31)}, rig.out);
+    }
+    CHECK(std::ranges::none_of(rig.asked_of(3), &FetchChunk::trial));
+}
+
+TEST_CASE("a whole copy that offers a chunk is asked for its links, if another gave the chain") {
+    // The one true source sent two chunks of three to nodes that could not use them.
+    for (const Deceived who : {Deceived::we, Deceived::sender}) {
+        Dissent rig(who);
+        rig.offering_source(3);
+        rig.core.on_message(rig.now, node(3), wire::Offer{rig.digest, rig.grid.blob_size(), 9}, rig.out);
+        const FetchChunk offered = rig.asked_of(3).at(0);
+        rig.answer_chain(3, rig.truth);
+        const bool called_off = std::ranges::count(rig.all<CancelFetch>(), offered.request, &CancelFetch::request) > 0;
+        CHECK(called_off == (who == Deceived::we));
+        CHECK(rig.asked_of(3).back().trial == called_off);
+        CHECK(rig.named().empty());
+    }
+}
+
+TEST_CASE("other links in a Have, with no chunk to show for them, put no chain in doubt") {
+    Dissent rig(Deceived::sender);
+    rig.map(2, rig.grid.blob_size(), ChunkMap(16));
+    rig.source(3, ChunkMap(16));
+    rig.core.on_message(rig.now, node(3), rig.have_with_links(15, rig.forged), rig.out);
+    REQUIRE(rig.asked_of(3).at(0).trial);
+    rig.wait(3s);
+    CHECK(std::ranges::equal(rig.core.links(rig.digest), rig.truth));
 }

@@ -6,6 +6,7 @@
 
 namespace fastreg::transfer {
 namespace {
+constexpr Duration kRevokeTakes = 5ms;  // a store gives the chunks of a refuted chain up
 constexpr unsigned kQuanta = 16;
 constexpr unsigned kWindow = 4;  // quanta, and what fills the way there and back: TCP opens its window so far
 constexpr ChunkIndex kPassingWindow = 16;
@@ -55,6 +56,7 @@ struct SwarmSim::Node : LocalBlobs {
     Instant timer = Instant::never();
     ChunkMap have;
     std::map<ChunkIndex, ChunkIndex> forged;  // of these, with their version
+    std::shared_ptr<Flow> tried;              // of the last trial that held
     std::vector<std::shared_ptr<Flow>> flows;
     std::size_t turn = 0;
     bool uplink_busy = false;
@@ -385,6 +387,7 @@ void SwarmSim::handle(std::size_t n, Action& action) {
     if (auto* send = std::get_if<Send>(&action)) {
         say(n, index_of(send->to), std::move(send->message));
     } else if (auto* fetch = std::get_if<FetchChunk>(&action)) {
+        if (fetch->tried) return at(now_ + kRevokeTakes, [this, n, order = *fetch] { land_tried(n, order); });
         node.fetches[fetch->request] = *fetch;
         say(n, index_of(fetch->from),
             wire::GetChunk{fetch->request, fetch->digest, fetch->size, fetch->chunk, fetch->urgent, fetch->stalled});
@@ -573,11 +576,21 @@ void SwarmSim::on_quantum(std::size_t to, const std::shared_ptr<Flow>& flow) {
 
     const FetchChunk fetch = std::move(it->second);
     node.fetches.erase(it);
+    land(to, flow, fetch, flow->length);
+}
+
+void SwarmSim::land_tried(std::size_t n, const FetchChunk& fetch) {
+    if (!nodes_[n]->dead) land(n, nodes_[n]->tried, fetch, 0);
+}
+
+void SwarmSim::land(std::size_t to, std::shared_ptr<Flow> flow, const FetchChunk& fetch, std::uint64_t bytes) {
+    Node& node = *nodes_[to];
     const bool sound = holds(*flow, fetch);
+    if (sound && fetch.trial) node.tried = flow;
     const bool full = !node.passes && !fetch.trial && now_ >= node.fault.disk_full.value_or(Instant::never());
     const auto outcome = full ? ChunkOutcome::disk_full : sound ? ChunkOutcome::stored : ChunkOutcome::bad_link;
-    const bool awaited = node.core->on_chunk(now_, id(flow->from), flow->request, digest_, fetch.chunk,
-                                             {outcome, flow->length}, node.out);
+    const bool awaited =
+        node.core->on_chunk(now_, fetch.from, fetch.request, digest_, fetch.chunk, {outcome, bytes}, node.out);
     // One that was overtaken replaces no other: a partial file keeps the chunks that it has.
     if (awaited && outcome == ChunkOutcome::stored && !fetch.trial && fetch.chunk < flow->version) {
         node.forged[fetch.chunk] = flow->version;

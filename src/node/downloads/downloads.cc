@@ -152,18 +152,20 @@ void Downloads::open_partial(const transfer::OpenPartial& action) {
         });
 }
 
+void Downloads::refuse(const transfer::FetchChunk& action) {
+    parts_.transfer.on_chunk(parts_.now(), action.from, action.request, action.digest, action.chunk,
+                             {transfer::ChunkOutcome::refused}, parts_.transfer_out);
+}
+
 void Downloads::fetch(const transfer::FetchChunk& action) {
-    const auto refuse = [&] {
-        parts_.transfer.on_chunk(parts_.now(), action.from, action.request, action.digest, action.chunk,
-                                 {transfer::ChunkOutcome::refused}, parts_.transfer_out);
-    };
     const auto at = downloads_.find(action.digest);
-    if (at == downloads_.end() || !at->second.partial) return refuse();
+    if (at != downloads_.end() && action.tried) return land_tried(action, at->second);
+    if (at == downloads_.end() || !at->second.partial) return refuse(action);
     const auto make = action.trial ? store::ChunkLanding::trial : store::ChunkLanding::create;
     auto landing = make(at->second.partial, action.chunk, action.start_link, action.end_link);
     const Endpoint address = parts_.transfer_address(action.from);
-    if (!landing || address.empty()) return refuse();
-    fetches_[action.request] = {action.digest, action.chunk, parts_.now()};
+    if (!landing || address.empty()) return refuse(action);
+    fetches_[action.request] = {action.digest, action.chunk, parts_.now(), action.trial ? *landing : nullptr};
     parts_.net.fetch(Fetch{action.from, address, action.request, action.digest, action.size, action.chunk,
                            action.urgent, std::move(*landing), action.stalled});
     if (Meters* meters = parts_.options.meters; meters != nullptr && action.second_copy) {
@@ -174,7 +176,7 @@ void Downloads::fetch(const transfer::FetchChunk& action) {
 void Downloads::on_fetch_end(NodeId from, RequestId request, const transfer::ChunkEnd& end) {
     const auto at = fetches_.find(request);
     if (at == fetches_.end()) return;
-    const auto [digest, chunk, since] = at->second;
+    const auto [digest, chunk, since, trial] = at->second;
     fetches_.erase(at);
     const bool awaited =
         parts_.transfer.on_chunk(parts_.now(), from, request, digest, chunk, end, parts_.transfer_out) ||
@@ -185,6 +187,7 @@ void Downloads::on_fetch_end(NodeId from, RequestId request, const transfer::Chu
             meters->chunk_ended(end, parts_.now() - since);
         }
     }
+    if (awaited && trial && end.outcome == transfer::ChunkOutcome::stored) keep_tried(digest, *trial);
     if (!awaited || end.outcome != transfer::ChunkOutcome::stored) tidy(digest, chunk);
     if (awaited && end.outcome == transfer::ChunkOutcome::other_links) compare_links(digest);
     parts_.drain();
@@ -234,6 +237,7 @@ void Downloads::revoke(const Digest& digest, Download& download) {
             at->second.partial = std::move(*kept);
             first_hand_.opened(digest, at->second.partial);
             if (!at->second.wrong.empty()) revoke(digest, at->second);
+            if (const auto waits = std::exchange(at->second.land_tried, {})) land_tried(*waits, at->second);
         } else {
             parts_.transfer.cancel(parts_.now(), digest, parts_.transfer_out);
             fail_all(digest, kept.error());

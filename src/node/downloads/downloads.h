@@ -143,6 +143,8 @@ class Downloads {
         bool finishing = false;
         std::shared_ptr<store::Partial> partial;  // none while chunks of it are revoked
         std::vector<ChunkIndex> wrong;            // to be revoked next
+        Block tried;                              // the bytes of the last trial that held
+        std::optional<transfer::FetchChunk> land_tried;  // waits for `partial`
         std::vector<std::pair<Ticket, Done>> waiters;
         std::vector<StreamId> streams;
         Instant since;
@@ -169,6 +171,7 @@ class Downloads {
 
     // downloads.cc
     Download& start(const Digest& digest, std::optional<std::uint64_t> size, bool as_home);
+    void refuse(const transfer::FetchChunk& action);
     void revoke(const Digest& digest, Download& download);
     void fail_all(const Digest& digest, const Error& error);
     void is_whole(const Digest& digest, const Result<std::shared_ptr<store::File>>& file);
@@ -177,6 +180,10 @@ class Downloads {
     /// Members have it whole: whether its registry is asked as well.
     void look_beside(const Digest& digest);
     [[nodiscard]] std::string what_was_said(std::vector<transfer::PeerSaid> peers) const;
+
+    // downloads/trials.cc
+    void keep_tried(const Digest& digest, store::ChunkLanding& trial);
+    void land_tried(const transfer::FetchChunk& action, Download& download);
 
     // downloads/readers.cc
     void end_stall(Stream& stream);
@@ -230,6 +237,7 @@ class Downloads {
         Digest digest;
         ChunkIndex chunk = 0;
         Instant since;
+        std::shared_ptr<store::ChunkLanding> trial;
     };
     struct OpenLookup {
         Digest digest;
