@@ -9,7 +9,7 @@ class Stalls:
 
     longest   by node, without a byte of a chunk, whether or not there was one to be had
     behind    the same while another node had given its client true bytes of a chunk that this one had not. A chunk behind
-              a gap is not seen so; from a registry they come in order.
+              a gap is not seen so, though its holder could give it: this may be too short, and `longest` is not.
     first     until the last node had its first byte, which is no stall
     """
 
