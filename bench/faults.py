@@ -1,5 +1,6 @@
 """What befalls nodes of a Swarm in the middle of a fan-out, and how long the others stood still then. For tools/mesh-rig
 and bench/fanout_faults."""
+import functools
 import glob
 import os
 import pathlib
@@ -8,6 +9,7 @@ import signal
 import time
 import urllib.parse
 
+import partials
 import rig
 import stalls
 
@@ -106,6 +108,18 @@ class Fault:
             size, packets = next(line.split(":")[1].split()[:2] for line in f if line.strip().startswith("eth0:"))
         return int(size) - NO_CHUNK * int(packets)
 
+    def lacking(self, blobs, given):
+        """The `lacks` of Stalls.look(), for this moment."""
+        @functools.cache
+        def held(i, offset):
+            found = {number: partials.chunks(self.nodes[number].dir, blobs[i], offset) for number in given}
+            return {number: chunks for number, chunks in found.items() if chunks is not None}
+
+        def lacks(number):
+            of_blobs = (held(i, given[number][blob.digest]) for i, blob in enumerate(blobs))
+            return any(chunks - has[number] for has in of_blobs if number in has for chunks in has.values())
+        return lacks
+
     def watch(self, clients):
         """Until those that live have ended; the numbers of the others."""
         begin = self.began = time.monotonic()
@@ -124,7 +138,8 @@ class Fault:
                 self.stalls.resume(time.monotonic(), received())  # to strike takes a moment
                 continue
             over = {number for number in living if clients[number - 1].over}
-            self.stalls.look(time.monotonic(), received(), {number: clients[number - 1].given for number in living}, over)
+            given = {number: dict(clients[number - 1].given) for number in living}
+            self.stalls.look(time.monotonic(), received(), given, over, self.lacking(clients[0].blobs, given))
         if not struck:
             raise NoEffect("the fan-out was over before the fault")
         self.retried = sum(clients[number - 1].retried for number in living)

@@ -18,13 +18,11 @@ import sys
 
 import msgpack
 
+from partials import chunk_size
+
 KIND, ADDRESS, PORT = sys.argv[1], sys.argv[2], int(sys.argv[3])
 GET_CHUNK, DATA, CHAIN_PAGE = 0x40, 0x41, 0x49
 SIZE, CHUNK, OFFSET, LENGTH, LINKS = 1, 2, 4, 5, 16
-
-
-def chunk_size(size):
-    return min(max(1 << (-(-size // 1024) - 1).bit_length(), 128 << 10), 4 << 20)
 
 
 def forged(piece):

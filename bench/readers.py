@@ -56,7 +56,7 @@ class Reader:
     anew for one whose body was cut."""
 
     def __init__(self, ns, blobs, after, retries=0):
-        self.gets = {Get(ns, blob) for blob in blobs}
+        self.blobs, self.gets = blobs, {Get(ns, blob) for blob in blobs}
         self.ns, self.after, self.retries, self.retried = ns, after, retries, 0
         self.begin = self.end = self.error = None  # seconds from the start; why it did not get all
         self.given_up = False

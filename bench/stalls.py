@@ -8,13 +8,12 @@ class Stalls:
     """`received`, here and below: bytes of chunks so far, by node. Times are seconds.
 
     longest   by node, without a byte of a chunk, whether or not there was one to be had
-    behind    the same while another node had given its client true bytes of a chunk that this one had not. A chunk behind
-              a gap is not seen so, though its holder could give it: this may be too short, and `longest` is not.
+    behind    the same while another node had a chunk that this one had not: at its client, or behind a gap
     first     until the last node had its first byte, which is no stall
     """
 
     def __init__(self, begin, received):
-        self.begin, self.first = begin, 0.0
+        self.begin, self.first, self._looked = begin, 0.0, begin
         self.longest, self.behind = dict.fromkeys(received, 0.0), dict.fromkeys(received, 0.0)
         self._before, self._received = dict(received), dict(received)
         self._moved, self._behind_since, self._ended = {}, {}, set()
@@ -24,8 +23,9 @@ class Stalls:
         self._received = dict(received)
         self._moved = dict.fromkeys(self._moved, now)
 
-    def look(self, now, received, given, over):
-        """`given`: by node and blob, the true bytes that its client has. `over`: the nodes whose clients have ended."""
+    def look(self, now, received, given, over, lacks):
+        """`given`: by node and blob, the true bytes that its client has. `over`: the nodes whose clients have ended.
+        `lacks(node)`: whether another has more behind a gap. That takes long, and is asked only of one that stands."""
         furthest = {}
         for blobs in given.values():
             for blob, size in blobs.items():
@@ -34,12 +34,15 @@ class Stalls:
             got = received[node]
             if node in over or (got - self._received[node] >= MOVES and got > self._before[node] + CHAIN):
                 self._on_move(now, node)
-            if all(size + CHUNK > furthest[blob] for blob, size in given[node].items()):
+            if any(size + CHUNK <= furthest[blob] for blob, size in given[node].items()):
+                self._behind_since.setdefault(node, now)
+            elif self._moved.get(node, now) < now and lacks(node):
+                was_asked = self._moved[node] < self._looked
+                self._behind_since.setdefault(node, now if was_asked else self._looked)
+            else:
                 self._count_behind(now, node)
                 self._behind_since.pop(node, None)
-            else:
-                self._behind_since.setdefault(node, now)
-        self._received = dict(received)
+        self._received, self._looked = dict(received), now
         self._ended |= over
 
     def _on_move(self, now, node):

@@ -7,9 +7,12 @@ import signal
 import socket
 import subprocess
 import sys
+import tempfile
+import types
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../bench"))
+import partials  # noqa: E402
 import stalls  # noqa: E402
 from harness import PATIENCE, check, equal, run_cases, until  # noqa: E402
 
@@ -114,10 +117,32 @@ def test_a_stall_is_told_apart_from_the_part_of_it_in_which_another_node_was_ahe
     for now, a, b in ((1, 1, 1), (2, 1, 1), (3, 1, 1), (4, 2, 1), (5, 2, 1), (6, 2, 2)):
         received = {"a": a * stalls.CHUNK, "b": b * stalls.CHUNK}
         given = {node: {"blob": size} for node, size in received.items()}
-        seen.look(now, received, given, {"a"} if now >= 4 else set())
+        seen.look(now, received, given, {"a"} if now >= 4 else set(), lambda node: False)
     equal(seen.first, 1, "until all had begun")
     equal(seen.longest, {"a": 3, "b": 5}, "stalls")
     equal(seen.behind, {"a": 0, "b": 2}, "while the other was ahead")
+
+
+def test_a_node_is_behind_one_that_has_a_chunk_behind_a_gap():
+    seen = stalls.Stalls(0, {"a": 0, "b": 0})
+    for now, chunks in ((1, 1), (2, 1), (3, 1), (4, 2)):
+        received = dict.fromkeys("ab", chunks * stalls.CHUNK)
+        seen.look(now, received, dict.fromkeys("ab", {"blob": 0}), set(), lambda node: node == "b")
+    equal(seen.behind, {"a": 0, "b": 3}, "while the other had more")
+
+
+def test_only_whole_and_true_chunks_of_a_partial_file_count():
+    step = stalls.CHUNK
+    blob = types.SimpleNamespace(digest="sha256:ab", data=os.urandom(4 * step + 5))
+    held = bytearray(blob.data)
+    held[step + 9000:2 * step] = bytes(step - 9000)
+    held[3 * step] ^= 1
+    with tempfile.TemporaryDirectory() as node:
+        equal(partials.chunks(node, blob, 0), None, "without a file")
+        os.mkdir(f"{node}/partial")
+        with open(f"{node}/partial/sha256-ab", "wb") as f:
+            f.write(held)
+        equal(partials.chunks(node, blob, step), {2 * step, 4 * step}, "behind the first")
 
 
 def survived(fault, *words):
