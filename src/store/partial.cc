@@ -124,7 +124,7 @@ Result<std::shared_ptr<ChunkLanding>> ChunkLanding::trial(std::shared_ptr<Partia
     FR_TRY_ASSIGN(auto landing, create(std::move(partial), index, start, end));
     const auto memory = BlockPool::create(landing->partial_->grid().chunk_size(), 1);
     if (!memory) return fail(Errc::busy, "there is no memory for a chunk");
-    landing->tried_ = memory->try_take();
+    landing->trial_bytes_ = memory->try_take();
     landing->trial_ = true;
     return landing;
 }

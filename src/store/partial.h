@@ -113,7 +113,7 @@ class ChunkLanding {
     [[nodiscard]] ChunkIndex index() const { return index_; }
     [[nodiscard]] bool is_trial() const { return trial_; }
     /// Once a trial has ended: its bytes.
-    [[nodiscard]] Block take_tried() { return std::move(tried_); }
+    [[nodiscard]] Block take_trial_bytes() { return std::move(trial_bytes_); }
     /// Once it ended: what the disk said; 0 when it said nothing.
     [[nodiscard]] int os_errno() const { return os_errno_; }
 
@@ -135,7 +135,7 @@ class ChunkLanding {
     bool trial_ = false;
     // The lane's own.
     ChunkHasher hasher_;
-    Block tried_;
+    Block trial_bytes_;
     bool owns_chunk_ = false;
     bool ended_ = false;
     int os_errno_ = 0;

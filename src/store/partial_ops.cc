@@ -123,8 +123,8 @@ std::optional<PartialOps::Landed> PartialOps::try_only(ChunkLanding& landing, st
     if (offset != landing.hasher_.fed() || data.size() > whole - offset) {
         return end(landing, ChunkOutcome::bad_checksum, false);
     }
-    landing.tried_.set_filled(offset + data.size());
-    const auto copy = landing.tried_.filled().subspan(offset);
+    landing.trial_bytes_.set_filled(offset + data.size());
+    const auto copy = landing.trial_bytes_.filled().subspan(offset);
     std::ranges::copy(data, copy.begin());
     landing.hasher_.update(copy);
     if (landing.hasher_.fed() < whole) return std::nullopt;

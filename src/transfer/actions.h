@@ -37,7 +37,7 @@ struct FetchChunk {
     bool stalled = false;      // see wire::GetChunk
     bool second_copy = false;  // the first, asked of another node, is slow
     bool trial = false;        // by another chain: `stored` says that its link holds, and nothing is written
-    bool tried = false;        // ask nobody: land the bytes of this blob's last trial that held, or say `refused`
+    bool kept = false;         // ask nobody: land the bytes of this blob's last trial that held, or say `refused`
 };
 
 /// No longer wanted: send Cancel, drop what comes. No on_chunk() is needed, one does no harm.

@@ -304,7 +304,7 @@ class Download {
     void on_trial(Instant now, const NodeId& from, ChunkIndex chunk, bool held, Outbox& out);
     void take_back(const NodeId& whole_copy, Outbox& out);
     bool ask_deciding(Instant now, const std::vector<Choice>& peers, Outbox& out);
-    bool land_tried(Instant now, Outbox& out);
+    bool land_kept(Instant now, Outbox& out);
     void end_dissent(Outbox& out);
 
     // download_pass.cc

@@ -177,14 +177,14 @@ void Download::take_back(const NodeId& whole_copy, Outbox& out) {
 }
 
 /// The bytes of the trial that held are still here. Whose links they have, the store checks as of any other chunk.
-bool Download::land_tried(Instant now, Outbox& out) {
+bool Download::land_kept(Instant now, Outbox& out) {
     if (!won_ || !trust_.usable(won_->chunk)) return false;
     const Request won = *std::exchange(won_, std::nullopt);
     if (!picker_.is_open(won.chunk)) return false;
     picker_.close(won.chunk);
     Request& request = requests_.add(now, context_, won.from, won.chunk);
     requests_.landed(context_, request);
-    request.tried = true;
+    request.kept = true;
     out.push_back(order_for(request));
     return true;
 }

@@ -72,7 +72,7 @@ bool Download::on_chunk(Instant now, const NodeId& from, RequestId id, const Chu
         on_trial(now, from, chunk, held, out);
         return true;
     }
-    if (request->tried) {  // if it does not fit, a third chain was taken meanwhile: no fault of its sender's
+    if (request->kept) {  // if it does not fit, a third chain was taken meanwhile: no fault of its sender's
         end_request(id);
         if (end.outcome == ChunkOutcome::stored) on_stored(now, from, chunk, out);
         return true;

@@ -83,7 +83,7 @@ bool Download::request_one(Instant now, Outbox& out) {
     };
     const auto asks = [&](Ask kind) {
         switch (kind) {
-            case Ask::trial: return land_tried(now, out) || ask_trial(now, out);
+            case Ask::trial: return land_kept(now, out) || ask_trial(now, out);
             case Ask::passing: return ask_passing(now, peers(), out);
             case Ask::offered: return take_offer(now, out);
             case Ask::deciding: return ask_deciding(now, peers(), out);

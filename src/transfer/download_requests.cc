@@ -76,7 +76,7 @@ FetchChunk Download::order_for(const Request& request) const {
             .stalled = request.stalled,
             .second_copy = request.extra,
             .trial = request.trial,
-            .tried = request.tried};
+            .kept = request.kept};
 }
 
 void Download::on_busy(Instant now, const NodeId& from, const wire::Busy& message, Outbox& out) {

@@ -22,7 +22,7 @@ struct Request {
     bool window = false;     // asked for because a reader is near
     bool extra = false;      // a second copy: hedge or end-game
     bool trial = false;      // by its sender's links (FetchChunk::trial)
-    bool tried = false;      // asks nobody (FetchChunk::tried)
+    bool kept = false;       // asks nobody (FetchChunk::kept)
     bool offered = false;    // by the first source: it is the only one that gives it now
     bool doubtful = false;   // when it was sent (Peer::doubtful)
     bool stalled = false;    // see wire::GetChunk

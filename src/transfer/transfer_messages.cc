@@ -14,11 +14,11 @@ void Transfer::Impl::on_get_chunk(Instant now, const NodeId& from, const wire::G
         const Seeder::Asked asked = seeder.on_asked(now, from, m.digest, m.chunk, m.urgent);
         const std::vector<NodeId> others = download != nullptr ? download->others_with(m.chunk, from)
                                                                : seeder.others_with(m.digest, m.chunk, from);
-        wire::GetChunk get = m;
-        get.stalled |= download != nullptr && download->only_copies().has(m.chunk);  // or all soon are
+        const Uploader::Precedence precedence{.offered = asked == Seeder::Asked::offered,
+                                              .only_copy = download != nullptr && download->only_copies().has(m.chunk)};
         if (asked == Seeder::Asked::elsewhere) {
             context.send(out, from, wire::Busy{m.request, m.digest, others});
-        } else if (!uploader.on_get_chunk(now, from, get, asked == Seeder::Asked::offered, others, out)) {
+        } else if (!uploader.on_get_chunk(now, from, m, precedence, others, out)) {
             seeder.on_served(now, from, m.digest, m.chunk, false, out);
         } else if (download != nullptr) {
             download->only_copies().on_given(m.chunk);

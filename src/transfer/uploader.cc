@@ -13,15 +13,15 @@ constexpr Duration kRefusalsStall = 250ms;  // where a chunk takes so long, a fe
 
 }  // namespace
 
-bool Uploader::on_get_chunk(Instant now, const NodeId& from, const wire::GetChunk& message, bool offered,
+bool Uploader::on_get_chunk(Instant now, const NodeId& from, const wire::GetChunk& message, Precedence precedence,
                             const std::vector<NodeId>& instead, Outbox& out) {
     if (find(from, message.request) != serves_.end()) return true;
     const auto of_asker = static_cast<std::size_t>(std::ranges::count(serves_, from, &Serve::to));
     const auto waits = static_cast<std::size_t>(std::ranges::count_if(
         serves_, [&](const Serve& s) { return s.to == from && !s.active; }));
-    Serve serve{from, message, false, offered, now};
+    Serve serve{from, message, false, precedence.offered, message.stalled || precedence.only_copy, now};
     const bool starts = may_start(now, slots_in_use(now), serve);
-    const bool may_wait = offered || (!crowded(from) && waits < context_.options.waiting_per_peer);
+    const bool may_wait = serve.offered || (!crowded(from) && waits < context_.options.waiting_per_peer);
     if (of_asker >= context_.options.inbound_max || (!starts && !may_wait)) {
         wire::Busy busy{message.request, message.digest, instead};
         if (busy.try_instead.size() > wire::kTryMax) busy.try_instead.resize(wire::kTryMax);
@@ -54,10 +54,10 @@ bool Uploader::is_urgent(Instant now, const wire::GetChunk& ask) const {
 bool Uploader::may_start(Instant now, std::size_t in_use, const Serve& serve) const {
     if (in_use < context_.options.upload_slots) return true;
     const bool has_slot = std::ranges::any_of(serves_, [&](const Serve& s) { return s.active && s.to == serve.to; });
-    if (serve.ask.stalled && !has_slot && in_use < context_.options.upload_slots_stalled) return true;
+    if (serve.pressing && !has_slot && in_use < context_.options.upload_slots_stalled) return true;
     if (serve.offered) {  // all nodes wait for it, and stalled ones could keep coming
         const auto others = std::ranges::count_if(
-            serves_, [&](const Serve& s) { return holds_slot(now, s) && (s.offered || !s.ask.stalled); });
+            serves_, [&](const Serve& s) { return holds_slot(now, s) && (s.offered || !s.pressing); });
         return static_cast<std::size_t>(others) < context_.options.upload_slots_max;
     }
     if (in_use >= context_.options.upload_slots_max) return false;
@@ -137,7 +137,7 @@ std::optional<Uploader::Served> Uploader::on_served(Instant now, const NodeId& t
     if (ok) {
         usual_ = usual_.count() == 0 ? took : usual_ + (took - usual_) / 8;
         // Twenty that end together would look like a fast link.
-        if (!it->ask.stalled) context_.send_window.on_served(now, served.bytes);
+        if (!it->pressing) context_.send_window.on_served(now, served.bytes);
         if (it->window != 0) context_.send_window.on_served_by_window(served.bytes, took);
     }
     serves_.erase(it);

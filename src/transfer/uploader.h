@@ -14,10 +14,15 @@ class Uploader {
   public:
     explicit Uploader(Context& context) : context_(context) {}
 
-    /// A request for a chunk that is here. `offered`: waits rather than be refused. `instead`: others
-    /// to name in a Busy.
+    /// What this node knows of a request, beside what that says itself.
+    struct Precedence {
+        bool offered = false;    // waits rather than be refused
+        bool only_copy = false;  // see only_copies.h
+    };
+
+    /// A request for a chunk that is here. `instead`: others to name in a Busy.
     /// False when it was answered Busy.
-    bool on_get_chunk(Instant now, const NodeId& from, const wire::GetChunk& message, bool offered,
+    bool on_get_chunk(Instant now, const NodeId& from, const wire::GetChunk& message, Precedence precedence,
                       const std::vector<NodeId>& instead, Outbox& out);
 
     struct Served {
@@ -42,6 +47,7 @@ class Uploader {
         wire::GetChunk ask;
         bool active = false;
         bool offered = false;
+        bool pressing = false;  // its node is stalled, or all soon are: it may have a slot beyond the usual ones
         Instant started;
         std::uint32_t window = 0;  // bytes (send_window.h)
     };

@@ -188,7 +188,7 @@ TEST_CASE("the chunk of a trial that held is stored when the true links are here
     rig.map(2, rig.grid.blob_size(), rig.some);
     rig.answer_chain(2, rig.truth);
     const FetchChunk kept = rig.asked_of(2).at(1);
-    REQUIRE(kept.tried);
+    REQUIRE(kept.kept);
     CHECK(kept.chunk == 15);
     CHECK(rig.fits(kept, rig.truth));
     SUBCASE("its neighbours hear by which links") {

@@ -56,7 +56,7 @@ struct SwarmSim::Node : LocalBlobs {
     Instant timer = Instant::never();
     ChunkMap have;
     std::map<ChunkIndex, ChunkIndex> forged;  // of these, with their version
-    std::shared_ptr<Flow> tried;              // of the last trial that held
+    std::shared_ptr<Flow> kept;               // of the last trial that held
     std::vector<std::shared_ptr<Flow>> flows;
     std::size_t turn = 0;
     bool uplink_busy = false;
@@ -387,7 +387,7 @@ void SwarmSim::handle(std::size_t n, Action& action) {
     if (auto* send = std::get_if<Send>(&action)) {
         say(n, index_of(send->to), std::move(send->message));
     } else if (auto* fetch = std::get_if<FetchChunk>(&action)) {
-        if (fetch->tried) return at(now_ + kRevokeTakes, [this, n, order = *fetch] { land_tried(n, order); });
+        if (fetch->kept) return at(now_ + kRevokeTakes, [this, n, order = *fetch] { land_kept(n, order); });
         node.fetches[fetch->request] = *fetch;
         say(n, index_of(fetch->from),
             wire::GetChunk{fetch->request, fetch->digest, fetch->size, fetch->chunk, fetch->urgent, fetch->stalled});
@@ -579,14 +579,14 @@ void SwarmSim::on_quantum(std::size_t to, const std::shared_ptr<Flow>& flow) {
     land(to, flow, fetch, flow->length);
 }
 
-void SwarmSim::land_tried(std::size_t n, const FetchChunk& fetch) {
-    if (!nodes_[n]->dead) land(n, nodes_[n]->tried, fetch, 0);
+void SwarmSim::land_kept(std::size_t n, const FetchChunk& fetch) {
+    if (!nodes_[n]->dead) land(n, nodes_[n]->kept, fetch, 0);
 }
 
 void SwarmSim::land(std::size_t to, std::shared_ptr<Flow> flow, const FetchChunk& fetch, std::uint64_t bytes) {
     Node& node = *nodes_[to];
     const bool sound = holds(*flow, fetch);
-    if (sound && fetch.trial) node.tried = flow;
+    if (sound && fetch.trial) node.kept = flow;
     const bool full = !node.passes && !fetch.trial && now_ >= node.fault.disk_full.value_or(Instant::never());
     const auto outcome = full ? ChunkOutcome::disk_full : sound ? ChunkOutcome::stored : ChunkOutcome::bad_link;
     const bool awaited =

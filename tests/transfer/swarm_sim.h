@@ -160,7 +160,7 @@ class SwarmSim {
     void pump_uplink(std::size_t n);
     /// `bytes`: that crossed the network for it.
     void land(std::size_t to, std::shared_ptr<Flow> flow, const FetchChunk& fetch, std::uint64_t bytes);
-    void land_tried(std::size_t n, const FetchChunk& fetch);
+    void land_kept(std::size_t n, const FetchChunk& fetch);
     void on_quantum(std::size_t to, const std::shared_ptr<Flow>& flow);
     /// The chunk at which the chain of this node joins the true one; 0 for who forges nothing.
     [[nodiscard]] ChunkIndex forged_to(const Node& node) const;

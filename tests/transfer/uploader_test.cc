@@ -27,7 +27,7 @@ struct UploaderRig {
     /// For the chunk that has the request's number.
     void ask(unsigned from, RequestId request, bool urgent = false, bool offered = false) {
         const wire::GetChunk get{request, Digest{}, 64ULL << 20U, static_cast<ChunkIndex>(request % 256), urgent};
-        uploader.on_get_chunk(now, node(from), get, offered, {node(77)}, out);
+        uploader.on_get_chunk(now, node(from), get, {.offered = offered}, {node(77)}, out);
     }
     std::size_t served() const {
         std::size_t count = 0;
@@ -175,7 +175,7 @@ TEST_CASE("stalled nodes get a slot each beyond the eight, up to twenty") {
     UploaderRig rig;
     const auto asks_stalled = [&](unsigned from, RequestId request) {
         const wire::GetChunk get{.request = request, .size = 64ULL << 20U, .stalled = true};
-        return rig.uploader.on_get_chunk(rig.now, UploaderRig::node(from), get, false, {}, rig.out);
+        return rig.uploader.on_get_chunk(rig.now, UploaderRig::node(from), get, {}, {}, rig.out);
     };
     for (unsigned n = 1; n <= 20; ++n) {
         CHECK(asks_stalled(n, 1));

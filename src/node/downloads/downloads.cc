@@ -159,7 +159,7 @@ void Downloads::refuse(const transfer::FetchChunk& action) {
 
 void Downloads::fetch(const transfer::FetchChunk& action) {
     const auto at = downloads_.find(action.digest);
-    if (at != downloads_.end() && action.tried) return land_tried(action, at->second);
+    if (at != downloads_.end() && action.kept) return land_kept(action, at->second);
     if (at == downloads_.end() || !at->second.partial) return refuse(action);
     const auto make = action.trial ? store::ChunkLanding::trial : store::ChunkLanding::create;
     auto landing = make(at->second.partial, action.chunk, action.start_link, action.end_link);
@@ -187,7 +187,7 @@ void Downloads::on_fetch_end(NodeId from, RequestId request, const transfer::Chu
             meters->chunk_ended(end, parts_.now() - since);
         }
     }
-    if (awaited && trial && end.outcome == transfer::ChunkOutcome::stored) keep_tried(digest, *trial);
+    if (awaited && trial && end.outcome == transfer::ChunkOutcome::stored) keep_trial(digest, *trial);
     if (!awaited || end.outcome != transfer::ChunkOutcome::stored) tidy(digest, chunk);
     if (awaited && end.outcome == transfer::ChunkOutcome::other_links) compare_links(digest);
     parts_.drain();
@@ -237,7 +237,7 @@ void Downloads::revoke(const Digest& digest, Download& download) {
             at->second.partial = std::move(*kept);
             first_hand_.opened(digest, at->second.partial);
             if (!at->second.wrong.empty()) revoke(digest, at->second);
-            if (const auto waits = std::exchange(at->second.land_tried, {})) land_tried(*waits, at->second);
+            if (const auto waits = std::exchange(at->second.land_kept, {})) land_kept(*waits, at->second);
         } else {
             parts_.transfer.cancel(parts_.now(), digest, parts_.transfer_out);
             fail_all(digest, kept.error());

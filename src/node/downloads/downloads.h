@@ -143,8 +143,8 @@ class Downloads {
         bool finishing = false;
         std::shared_ptr<store::Partial> partial;  // none while chunks of it are revoked
         std::vector<ChunkIndex> wrong;            // to be revoked next
-        Block tried;                              // the bytes of the last trial that held
-        std::optional<transfer::FetchChunk> land_tried;  // waits for `partial`
+        Block kept_trial;                         // the bytes of the last trial that held
+        std::optional<transfer::FetchChunk> land_kept;  // waits for `partial`
         std::vector<std::pair<Ticket, Done>> waiters;
         std::vector<StreamId> streams;
         Instant since;
@@ -182,8 +182,8 @@ class Downloads {
     [[nodiscard]] std::string what_was_said(std::vector<transfer::PeerSaid> peers) const;
 
     // downloads/trials.cc
-    void keep_tried(const Digest& digest, store::ChunkLanding& trial);
-    void land_tried(const transfer::FetchChunk& action, Download& download);
+    void keep_trial(const Digest& digest, store::ChunkLanding& trial);
+    void land_kept(const transfer::FetchChunk& action, Download& download);
 
     // downloads/readers.cc
     void end_stall(Stream& stream);

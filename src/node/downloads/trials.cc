@@ -4,17 +4,17 @@
 
 namespace fastreg::node {
 
-void Downloads::keep_tried(const Digest& digest, store::ChunkLanding& trial) {
+void Downloads::keep_trial(const Digest& digest, store::ChunkLanding& trial) {
     const auto at = downloads_.find(digest);
-    if (at != downloads_.end() && !at->second.passing) at->second.tried = trial.take_tried();
+    if (at != downloads_.end() && !at->second.passing) at->second.kept_trial = trial.take_trial_bytes();
 }
 
-void Downloads::land_tried(const transfer::FetchChunk& action, Download& download) {
+void Downloads::land_kept(const transfer::FetchChunk& action, Download& download) {
     if (!download.partial) {  // the forged chunks are being revoked
-        download.land_tried = action;
+        download.land_kept = action;
         return;
     }
-    Block bytes = std::exchange(download.tried, {});
+    Block bytes = std::exchange(download.kept_trial, {});
     const auto landing =
         store::ChunkLanding::create(download.partial, action.chunk, action.start_link, action.end_link);
     if (!landing || bytes.size() != download.partial->grid().size_of(action.chunk)) return refuse(action);
