@@ -162,9 +162,10 @@ TEST_CASE("others fetch what the gateways of a large zone do not bring" * doctes
     CHECK(sim.crossed() < 2);
 }
 
-TEST_CASE("a gateway that has stood for 50 ms at a quick link asks for one chunk of another's share") {
-    // A whole zone stood for 800 ms, until the share of a dead gateway counted as late.
-    CoreRig rig(64);
+namespace {
+
+/// Node 1 has the blob, in another zone. Of this one, so many were there before this node.
+void start_in_large_zone(CoreRig& rig, unsigned ahead) {
     for (unsigned n = 1; n <= 120; ++n) {
         Member member;
         member.id = node(n);
@@ -172,15 +173,45 @@ TEST_CASE("a gateway that has stood for 50 ms at a quick link asks for one chunk
         rig.core.on_member(rig.now, member, rig.out);
     }
     rig.start();
-    rig.core.on_holders(rig.now, rig.digest, {}, {{node(1), true}}, rig.out);  // the first of its zone
+    std::vector<Holder> holders{{node(1), true}};
+    for (unsigned n = 0; n < ahead; ++n) holders.push_back({node(2 + n), false});
+    rig.core.on_holders(rig.now, rig.digest, {}, holders, rig.out);
     for (unsigned n = 2; n <= 30; ++n) rig.core.on_holder(rig.now, rig.digest, {node(n), false}, rig.out);
+}
+
+}  // namespace
+
+TEST_CASE("a gateway that has stood for the time of a crossing asks for one chunk of another's share") {
+    // A whole zone stood for 800 ms, until the share of a dead gateway counted as late.
+    CoreRig rig(64);
+    start_in_large_zone(rig, 0);
     rig.map(1, rig.grid.blob_size());
-    rig.wait(50ms);
-    rig.finish();
+    Duration patience{};
+    SUBCASE("50 ms at a quick link") {
+        patience = 50ms;
+        rig.wait(50ms);
+        rig.finish();
+    }
+    SUBCASE("longer at a slow one") {
+        patience = 100ms;
+        for (std::size_t i = 0; i < rig.all<FetchChunk>().size(); ++i) {
+            rig.now = rig.now + patience;
+            rig.arrive(rig.all<FetchChunk>()[i]);
+        }
+    }
     REQUIRE(rig.all<Have>().size() < 16);
     rig.out.clear();
-    rig.wait(49ms);
+    rig.wait(patience - 1ms);
     CHECK(rig.all<FetchChunk>().empty());
     rig.wait(20ms);
     CHECK(rig.all<FetchChunk>().size() == 1);
+}
+
+TEST_CASE("of a large zone only the gateways take offers from another") {
+    for (const unsigned ahead : {0U, 29U}) {
+        CoreRig rig(64);
+        start_in_large_zone(rig, ahead);
+        rig.map(1, rig.grid.blob_size(), {}, true);
+        CHECK(rig.sent<wire::Done>().size() == (ahead == 0 ? 0 : 1));
+    }
 }
