@@ -126,7 +126,9 @@ void Download::ask_for_chain(Instant now, Outbox& out) {
         const std::size_t known = trust_.known_from(node, neighbour.authority());
         if (now < neighbour.chain_retry || known >= trust_.whole_size()) continue;
         if (known == 0 && !hears_more && !neighbour.authority()) continue;
-        if (!wanted(neighbour)) continue;
+        // A fetcher that takes over tells its links unasked only to who has asked once.
+        const bool takes_over = known == 0 && neighbour.first_hand && neighbour.has.set_count() > 0;
+        if (!wanted(neighbour) && !takes_over) continue;
         (neighbour.authority() ? authorities : others).push_back(node);
     }
     auto ask_one = [&](std::vector<NodeId>& of) {

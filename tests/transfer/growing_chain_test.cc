@@ -83,4 +83,11 @@ TEST_CASE_FIXTURE(Growing, "links of a new chain are not told as the next ones o
     CHECK(sent<wire::Have>().empty());
 }
 
+TEST_CASE_FIXTURE(Growing, "a fetcher that takes over is asked for its links before it has new ones") {
+    // Later the question queued behind the registry's bytes.
+    says_it_fetches(2);
+    core.on_message(now, node(2), wire::Have{digest, {0}}, out);
+    CHECK(sent<wire::ChainRequest>().at(0).first == node(2));
+}
+
 }  // namespace fastreg::transfer
