@@ -34,6 +34,45 @@ TEST_CASE("a peer that dials again is answered on its new link, though the old o
     CHECK(fresh.next_frame());
 }
 
+TEST_CASE("a downloader dials its new neighbour back before it has a request, and a whole copy does not") {
+    // The first request waited for a handshake, behind the chunks that both sent by then.
+    Node node(1);
+    Node listener(2);  // where the raw peer listens
+    RawPeer peer(node.loop, node.address);
+    REQUIRE(peer.greet(identity(2), wire::Purpose::data));
+    REQUIRE(node.wait([&] { return node.events.ups == 1; }));
+    const auto answer = [&](bool complete) {
+        wire::Map map;
+        map.digest = some_digest();
+        map.size = 1;
+        map.complete = complete;
+        map.chunks = ChunkMap(1, complete);
+        node.transport->send(test::node(2), listener.address, map);
+        CHECK(peer.next_frame());
+    };
+    answer(true);
+    idle(listener.loop, 100ms);
+    CHECK(listener.events.ups == 0);
+    answer(false);
+    CHECK(listener.wait([&] { return listener.events.ups == 1; }));
+}
+
+TEST_CASE("a neighbour that hangs up while it is dialled back is lost at once") {
+    Node node(1);
+    HandServer server(node.loop);
+    {
+        RawPeer peer(node.loop, node.address);
+        REQUIRE(peer.greet(identity(2), wire::Purpose::data));
+        REQUIRE(node.wait([&] { return node.events.ups == 1; }));
+        node.transport->send(test::node(2), server.listener.address(), wire::Interest{some_digest()});
+        REQUIRE(node.wait([&] { return server.accepted.size() == 1; }));
+        REQUIRE(peer.next_frame());
+    }
+    REQUIRE(node.wait([&] { return node.events.downs == 1; }));
+    REQUIRE(server.accepted.front()->greet(identity(2), wire::Purpose::data, wire::Role::responder));
+    CHECK(node.wait([&] { return node.events.ups == 2; }));  // so the dial was still under way
+}
+
 TEST_CASE("two nodes that dial each other at once end with one link up on each side") {
     // Both directions carry requests; neither side may see the other go down and up.
     Node a(1);

@@ -28,6 +28,12 @@ RequestId answered_by(const wire::TransferMessage& message) {
     return 0;
 }
 
+/// The sender downloads a blob, and the receiver is to be its neighbour.
+bool announces_requests(const wire::TransferMessage& message) {
+    const auto* map = std::get_if<wire::Map>(&message);
+    return map != nullptr ? !map->complete : std::holds_alternative<wire::Interest>(message);
+}
+
 }  // namespace
 
 LoopSide::LoopSide(uv::Loop& loop, DataHandler& handler)
@@ -94,6 +100,8 @@ void Shard::send(NodeId to, const Endpoint& address, wire::TransferMessage messa
         if (Conn* conn = asked_conn(peer, request)) conn->send(message);
         return;
     }
+    // Not only for the first request: by then queues are full, and a handshake takes 300 ms (docs/decisions/0049).
+    if (announces_requests(message) && !peer.address.empty() && dialled_conn(peer) == nullptr) ensure_dial(peer);
     if (peer.talk == nullptr) {
         peer.talk = dialled_conn(peer);
         if (peer.talk == nullptr && !peer.conns.empty()) peer.talk = peer.conns.front().get();
@@ -342,7 +350,7 @@ void Shard::on_closed(Conn& conn, const std::string& why) {
     peer.conns.erase(at);
     if (gate_->shard != nullptr) later([this] { graveyard_.clear(); });
     log::debug("data.link_down", {{"node", peer.id.brief()}, {"why", why}});
-    if (peer.conns.empty() && !peer.dial) fail_waiting(peer, why);
+    if (peer.conns.empty() && (!peer.dial || peer.fetches.empty())) fail_waiting(peer, why);
 }
 
 void Shard::warm_up(Conn& conn, std::uint64_t serial, const ServeOrder& order) {
