@@ -39,6 +39,17 @@ TEST_CASE_FIXTURE(FullUplink, "a fourth window waits until one of three is ackno
     CHECK(turns.due() == Instant::never());
 }
 
+TEST_CASE_FIXTURE(FullUplink, "takers that look far wait in line, and hold one turn between them") {
+    // In the first fan-out of a mesh three connections in ten looked so, and filled the link's queue.
+    const auto far_takes = [&](unsigned conn) { return turns.take(now, {.conn = conn, .begun = now, .far = true}); };
+    CHECK_FALSE(far_takes(10));
+    turns.on_acknowledged(3);
+    for (unsigned conn = 10; conn < 20; ++conn) CHECK(far_takes(conn));
+    CHECK(takes(1));
+    CHECK(takes(2));
+    CHECK_FALSE(takes(3));
+}
+
 TEST_CASE_FIXTURE(FullUplink, "the oldest chunk goes first, but for a taker that has had no answer") {
     CHECK_FALSE(takes(5));
     CHECK_FALSE(takes(4));

@@ -143,7 +143,7 @@ bool Conn::send_piece(std::uint64_t& budget) {
 /// What is left at the end of a piece, less than a window, needs none.
 bool Conn::gets_turn() {
     if (!current_->in_turns_since || piece_left_ < write_max_) return true;
-    has_turn_ = owner_.take_window_turn({id_, *current_->in_turns_since, current_->sent == 0});
+    has_turn_ = owner_.take_window_turn({id_, *current_->in_turns_since, current_->sent == 0, current_->far});
     return has_turn_;
 }
 
@@ -201,7 +201,8 @@ void Conn::fit_socket_to(Serving& serving) {
     if (serving.sent == 0) {
         const uv::Path path = unsent_.follow(fd_.get());
         serving.write_size = owner_.write_size().of(loop_.now(), serving.order.window, path);
-        if (serving.write_size && path.least_round_trip <= WindowTurns::kNear) serving.in_turns_since = loop_.now();
+        if (serving.write_size) serving.in_turns_since = loop_.now();
+        serving.far = path.least_round_trip > WindowTurns::kNear;
     }
     write_max_ = narrow_.set(fd_.get(), serving.write_size.has_value()) ? *serving.write_size : UINT64_MAX;
 }

@@ -18,6 +18,7 @@ struct Serving {
     std::uint64_t sent = 0;
     std::optional<std::uint64_t> write_size;  // bytes at a time (write_size.h)
     std::optional<Instant> in_turns_since;    // it takes turns with other connections (window_turns.h)
+    bool far = false;                         // its taker, for WindowTurns
     bool warming = false;    // a worker reads it into the page cache
     bool warm = false;       // a worker has
     bool cancelled = false;

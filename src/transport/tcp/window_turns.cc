@@ -15,7 +15,8 @@ bool WindowTurns::take(Instant now, const Window& window) {
     if (first_in_line(now) != window.conn) return false;
     waiting_.erase(place);
     if (held_.size() == kAtOnce) held_.erase(held_.begin());  // its time is over
-    held_.push_back({window.conn, window.begun, now + kHoldMax});
+    if (window.far) std::erase_if(held_, [](const Held& held) { return held.far; });
+    held_.push_back({window.conn, window.begun, now + kHoldMax, window.far});
     return true;
 }
 

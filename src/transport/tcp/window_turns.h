@@ -20,6 +20,7 @@ class WindowTurns {
         std::uint64_t conn = 0;
         Instant begun{};     // its chunk
         bool first = false;  // its taker has had no answer yet
+        bool far = false;    // see kNear
     };
 
     /// Whether it may be written now. If not it waits, and next() names its connection when it may.
@@ -39,7 +40,8 @@ class WindowTurns {
     static constexpr Duration kWaitMax = 150ms;  // behind older chunks; then in the order of waiting
     static constexpr Duration kLeadMax = 160ms;  // more, behind the oldest of all; after 400 ms a sender is silent
     static constexpr Duration kHoldMax = 120ms;  // all takers that have a turn may be cut off
-    /// Takers further away take no turns: three of them would hold a link to less than 36 Mbit/s.
+    /// Takers further away hold one turn between them: three would hold a link to less than 36 Mbit/s. They wait in
+    /// line all the same, for a connection that was made beside full queues only looks far.
     static constexpr Duration kNear = 12ms;
 
   private:
@@ -53,6 +55,7 @@ class WindowTurns {
         std::uint64_t conn;
         Instant begun;
         Instant until;
+        bool far;
     };
 
     // With the mutex held.
