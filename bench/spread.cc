@@ -75,6 +75,7 @@ int main(int argc, char** argv) {
     const double ahead = std::clamp(speed / 1000, 32.0 * 1024, 4.0 * 1024 * 1024);
     options.socket_buffer = static_cast<std::uint64_t>(ahead * kChunkSizeMin / static_cast<double>(grid.chunk_size()));
     options.messages_have_size = true;
+    options.window_turns = true;
     options.message_time = 10us;
     options.rack = kRack;
     options.rtt = std::chrono::microseconds(std::strtol(argv[4], nullptr, 10));

@@ -4,10 +4,13 @@
 #include <algorithm>
 #include <utility>
 
+#include "transport/tcp/window_turns.h"
+
 namespace fastreg::transfer {
 namespace {
 constexpr Duration kRevokeTakes = 5ms;  // a store gives the chunks of a refuted chain up
 constexpr unsigned kQuanta = 16;
+constexpr unsigned kQuantaOfWindow = 2;  // of the least chunk
 constexpr unsigned kWindow = 4;  // quanta, and what fills the way there and back: TCP opens its window so far
 constexpr ChunkIndex kPassingWindow = 16;
 constexpr std::size_t kNearMembersTold = 200;  // who is unknown is near, too: that halves the memory of 10,000
@@ -30,6 +33,8 @@ struct SwarmSim::Flow {
     unsigned received = 0;
     unsigned under_way = 0;
     bool cancelled = false;
+    bool in_turns = false;
+    Instant overdue{};  // its next window; the first one is at once
 };
 
 struct SwarmSim::Node : LocalBlobs {
@@ -468,6 +473,7 @@ void SwarmSim::start_flow(std::size_t from, const ServeChunk& serve) {
     const auto forged = node.forged.find(serve.chunk);
     flow->version = forged != node.forged.end() ? forged->second : forged_to(node);
     flow->length = serve.length;
+    flow->in_turns = options_.window_turns && serve.window != 0;
     const std::size_t to = flow->to;
     node.flows.push_back(std::move(flow));
     fill_socket(from, to);
@@ -508,6 +514,21 @@ bool SwarmSim::first_of_its_socket(const Node& node, const Flow& flow) {
     return first->get() == &flow;
 }
 
+bool SwarmSim::may_send(const Node& node, const Flow& flow) const {
+    return flow.under_way < window_ && (options_.socket_buffer == 0 || first_of_its_socket(node, flow));
+}
+
+/// As transport/tcp/window_turns.h, but without the lead of the oldest of all.
+bool SwarmSim::has_turn(const Node& node, const Flow& flow) const {
+    if (!flow.in_turns || now_ >= flow.overdue) return true;
+    std::size_t older = 0;
+    for (const auto& other : node.flows) {
+        if (other.get() == &flow) break;
+        if (other->in_turns && may_send(node, *other)) ++older;
+    }
+    return older < transport::tcp::WindowTurns::kAtOnce;
+}
+
 void SwarmSim::pump_uplink(std::size_t n) {
     Node& node = *nodes_[n];
     std::erase_if(node.flows, [](const auto& flow) { return flow->cancelled || flow->sent == kQuanta; });
@@ -515,7 +536,7 @@ void SwarmSim::pump_uplink(std::size_t n) {
     std::shared_ptr<Flow> next;
     for (std::size_t i = 0; i < node.flows.size() && !next; ++i) {
         const auto& flow = node.flows[(node.turn + i) % node.flows.size()];
-        if (flow->under_way < window_ && (options_.socket_buffer == 0 || first_of_its_socket(node, *flow))) {
+        if (may_send(node, *flow) && has_turn(node, *flow)) {
             next = flow;
             node.turn = (node.turn + i + 1) % node.flows.size();
         }
@@ -527,6 +548,7 @@ void SwarmSim::pump_uplink(std::size_t n) {
     const auto upload = Duration(static_cast<std::int64_t>(share * 1e9 / node.fault.uplink)) +
                         std::exchange(node.uplink_owed, {});
     ++next->sent;
+    if (next->sent % kQuantaOfWindow == 0) next->overdue = now_ + transport::tcp::WindowTurns::kWaitMax;
     ++node.quanta;
     ++next->under_way;
     at(now_ + upload, [this, n, next, quantum] {

@@ -26,6 +26,8 @@ struct SimOptions {
     Duration rtt_in_rack = 100us;
     /// Messages, and TCP's acknowledgements of chunks, take room on the links, in the size that they are encoded to.
     bool messages_have_size = false;
+    /// Chunks that the core gives a window go as over TCP, the oldest first; else all share the uplink evenly.
+    bool window_turns = false;
     std::uint64_t chunk_bytes = kChunkSizeMin;  // what a chunk stands for there
     Duration message_time{};     // that a node's processor is busy with each it gets
     std::uint64_t seed = 1;
@@ -157,6 +159,8 @@ class SwarmSim {
     void fill_socket(std::size_t n, std::size_t to);
     [[nodiscard]] static bool first_of_its_socket(const Node& node, const Flow& flow);
     void trickle(std::size_t to, std::size_t from, RequestId request);
+    [[nodiscard]] bool may_send(const Node& node, const Flow& flow) const;
+    [[nodiscard]] bool has_turn(const Node& node, const Flow& flow) const;
     void pump_uplink(std::size_t n);
     /// `bytes`: that crossed the network for it.
     void land(std::size_t to, std::shared_ptr<Flow> flow, const FetchChunk& fetch, std::uint64_t bytes);
