@@ -287,7 +287,7 @@ void Mesh::send_data(NodeId to, const Endpoint& address, wire::TransferMessage m
 void Mesh::fetch(Fetch order) {
     if (router_ == nullptr) return;
     const RequestId request = order.request;
-    landings_[request] = {order.from, std::move(order.landing), 0};
+    landings_[request] = {order.from, std::move(order.landing), ChunkGrid(order.blob_size).size_of(order.chunk)};
     router_->fetch({order.from, order.address, false, request, order.digest, order.blob_size, order.chunk, order.urgent,
                     std::make_shared<Sink>(loop_, self_, request), order.stalled});
 }
@@ -295,6 +295,12 @@ void Mesh::fetch(Fetch order) {
 void Mesh::cancel_fetch(NodeId from, RequestId request) {
     if (router_ == nullptr) return;
     router_->cancel_fetch(from, request);
+}
+
+void Mesh::discard_fetch(RequestId request) {
+    const auto at = landings_.find(request);
+    // One that is all at the store already ends as any other.
+    if (at != landings_.end() && at->second.bytes < at->second.size) at->second.chunk = nullptr;
 }
 
 void Mesh::serve(Serve order) {
@@ -324,6 +330,10 @@ void Mesh::on_block(RequestId request, std::uint64_t offset, Block block,
     at->second.bytes += block.size();
     at->second.road = block.may_change() ? Road::rdma : Road::tcp;
     count(in_, at->second.road, at->second.from, block.size());
+    if (at->second.chunk == nullptr) {
+        if (at->second.bytes >= at->second.size) end_fetch(request, transfer::ChunkOutcome::cancelled);
+        return;
+    }
     core_->store().land(at->second.chunk, offset, std::move(block), checksum,
                         [mesh = self_, request, chunk = at->second.chunk](store::ChunkOutcome outcome) {
                             if (*mesh == nullptr) return;

@@ -104,6 +104,7 @@ class Mesh final : public Net, private transport::ControlHandler, private transp
     void send_data(NodeId to, const Endpoint& address, wire::TransferMessage message) override;
     void fetch(Fetch order) override;
     void cancel_fetch(NodeId from, RequestId request) override;
+    void discard_fetch(RequestId request) override;
     void serve(Serve order) override;
     void cancel_serve(NodeId to, RequestId request) override;
     void drop_data(NodeId peer, const std::string& why) override;
@@ -116,8 +117,9 @@ class Mesh final : public Net, private transport::ControlHandler, private transp
     /// that arrived, the store is.
     struct Landing {
         NodeId from;
-        std::shared_ptr<store::ChunkLanding> chunk;
-        std::uint64_t bytes = 0;
+        std::shared_ptr<store::ChunkLanding> chunk;  // null once it is discarded
+        std::uint64_t size = 0;
+        std::uint64_t bytes = 0;  // that have come
         Road road = Road::tcp;  // what the last of them came by
     };
 

@@ -46,6 +46,12 @@ struct CancelFetch {
     RequestId request = 0;
 };
 
+/// No longer wanted, but its peer is not told yet (unanswered.h). Report on_bytes() and on_chunk() as before, and store
+/// nothing more of it.
+struct DiscardFetch {
+    RequestId request = 0;
+};
+
 /// Send the chunk's bytes as Data pieces from the file; report on_served() once.
 struct ServeChunk {
     NodeId to;
@@ -164,7 +170,7 @@ struct DropLink {
     std::string why;
 };
 
-using Action = std::variant<Send, FetchChunk, CancelFetch, ServeChunk, CancelServe, LookUp, OpenPartial,
+using Action = std::variant<Send, FetchChunk, CancelFetch, DiscardFetch, ServeChunk, CancelServe, LookUp, OpenPartial,
                             NeedChain, Have, Unverify, Progress, Completed, Failed, Blame, WrongHint,
                             DropLink, Doubted, NoRoom, LetGo>;
 using Outbox = std::vector<Action>;

@@ -12,7 +12,7 @@
 #include "transfer/actions.h"
 #include "transfer/local_blobs.h"
 #include "transfer/options.h"
-#include "transfer/overtaken.h"
+#include "transfer/unanswered.h"
 #include "transfer/patience.h"
 #include "transfer/peer.h"
 #include "transfer/send_window.h"
@@ -38,7 +38,7 @@ struct Context {
     Instant any_chunk_stored_at{};
     Patience patience{};
     Standstill standstill{};
-    Overtaken overtaken{};
+    Unanswered unanswered{};
     SendWindow send_window{};
 
     [[nodiscard]] Peer& peer(const NodeId& id) { return peers.try_emplace(id, id).first->second; }

@@ -212,13 +212,13 @@ class Download {
     [[nodiscard]] std::optional<ChunkIndex> first_of_share(const Neighbour& far, ChunkPicker::Range range) const;
 
     // download_requests.cc
-    void forget_requests_of(Instant now, const NodeId& node, bool tell, Outbox& out);
+    void forget_requests_of(const NodeId& node, bool tell, Outbox& out);
     /// Those for chunks that it no longer has.
-    void cancel_withdrawn(const NodeId& node, const ChunkMap& has, Outbox& out);
+    void call_off_withdrawn(Instant now, const NodeId& node, const ChunkMap& has, Outbox& out);
     void end_request(RequestId id);
     void cancel_request(const Request& request, Outbox& out);
-    /// The same for one that another node was asked for instead; its peer may still owe an answer (overtaken.h).
-    void overtake(Instant now, const Request& request, Outbox& out);
+    /// The same, but a peer that has not begun to answer still has to (unanswered.h).
+    void call_off(Instant now, const Request& request, Outbox& out);
     /// The reference is good until the next request begins or ends.
     Request& ask(Instant now, const NodeId& node, ChunkIndex chunk, bool window, bool extra, Outbox& out);
     /// The two halves of ask(), for who changes the order before it goes.
@@ -269,7 +269,7 @@ class Download {
     void ask_chain_of(Instant now, const NodeId& node, Neighbour& neighbour, Outbox& out);
     /// Before the chain is given up: what is here was verified by them.
     void remember_links();
-    void chain_dropped(Outbox& out);
+    void chain_dropped(Instant now, Outbox& out);
     [[nodiscard]] ChainPause chain_pause(Instant now) const;
     void reconsider_chain(Instant now, Outbox& out);
     void set_chain_aside(Instant now, Outbox& out);
@@ -289,7 +289,7 @@ class Download {
 
     // download_dissent.cc
     void on_dissent(Instant now, const NodeId& sender, ChunkIndex chunk, Outbox& out);
-    void keep_apart(Instant now, const NodeId& node, Dissent& dissent, Outbox& out);
+    void keep_apart(const NodeId& node, Dissent& dissent, Outbox& out);
     /// Its neighbours need then fetch no chunk to learn that they go by another chain.
     void add_deciding_links(wire::Have& have) const;
     void take_deciding_links(Instant now, const NodeId& from, const wire::Have& have, Outbox& out);
@@ -299,7 +299,7 @@ class Download {
     bool take_answer(Instant now, const NodeId& from, const wire::ChainPage& page, Outbox& out);
     /// What a neighbour has by another chain; null for all others.
     [[nodiscard]] ChunkMap* kept_apart(const NodeId& node);
-    bool stays_apart(const NodeId& from, const wire::Map& map, Outbox& out);
+    bool stays_apart(Instant now, const NodeId& from, const wire::Map& map, Outbox& out);
     bool ask_trial(Instant now, Outbox& out);
     void on_trial(Instant now, const NodeId& from, ChunkIndex chunk, bool held, Outbox& out);
     void take_back(const NodeId& whole_copy, Outbox& out);

@@ -23,7 +23,7 @@ void Download::on_bad_chunk(Instant now, const NodeId& from, ChunkIndex chunk, O
     blame(now, from, does_not_hold(chunk), out);
     remember_links();
     trust_.drop({{from, true}});
-    chain_dropped(out);
+    chain_dropped(now, out);
 }
 
 void Download::suspect(Instant now, const NodeId& sender, ChunkIndex chunk, Outbox& out) {

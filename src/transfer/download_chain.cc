@@ -232,14 +232,14 @@ void Download::set_chain_aside(Instant now, Outbox& out) {
     chain_aside_at_ = now;
     remember_links();
     trust_.set_aside();
-    chain_dropped(out);
+    chain_dropped(now, out);
 }
 
 void Download::remember_links() { limbo_links_.assign(trust_.links().begin(), trust_.links().end()); }
 
-void Download::chain_dropped(Outbox& out) {
+void Download::chain_dropped(Instant now, Outbox& out) {
     chain_taken_again_ = false;
-    while (!requests_.all().empty()) cancel_request(requests_.all().front(), out);
+    while (!requests_.all().empty()) call_off(now, requests_.all().front(), out);
     for (ChunkIndex i = have_.first_set(); i < have_.count(); i = have_.first_set(i + 1)) {
         if (trust_.same_links(limbo_links_, i)) continue;  // own links stand
         have_.clear(i);

@@ -27,15 +27,15 @@ void Download::on_dissent(Instant now, const NodeId& sender, ChunkIndex chunk, O
     if (whole_copy) {
         dissent.has = ChunkMap(grid_.count(), true);
     } else {
-        keep_apart(now, sender, dissent, out);
+        keep_apart(sender, dissent, out);
     }
     question(sender, dissent, chunk == 0 ? 0 : chunk - 1, out);
 }
 
 /// It stays a neighbour, so that each hears when the other has changed its mind.
-void Download::keep_apart(Instant now, const NodeId& node, Dissent& dissent, Outbox& out) {
+void Download::keep_apart(const NodeId& node, Dissent& dissent, Outbox& out) {
     Neighbour& neighbour = *swarm_.find(node);
-    forget_requests_of(now, node, true, out);
+    forget_requests_of(node, true, out);
     picker_.on_map_gone(neighbour.has);
     dissent.apart = true;
     dissent.has = std::exchange(neighbour.has, ChunkMap(grid_.count()));
@@ -63,7 +63,7 @@ void Download::take_deciding_links(Instant now, const NodeId& from, const wire::
     if (dissent.apart || dissent.times >= kExcusesMax) return;
     dissent = {.chunk = chunk, .times = dissent.times + 1, .only_said = true, .deciding = chunk};
     dissent.start.assign(start.begin(), start.end());
-    keep_apart(now, from, dissent, out);
+    keep_apart(from, dissent, out);
 }
 
 /// Beside the request for a chunk that it offers: the one true source would else spend its uplink on the deceived.
@@ -112,7 +112,7 @@ ChunkMap* Download::kept_apart(const NodeId& node) {
 }
 
 /// Who gives up a chain withdraws its chunks by a Map, and that comes before any answer by its next chain.
-bool Download::stays_apart(const NodeId& from, const wire::Map& map, Outbox& out) {
+bool Download::stays_apart(Instant now, const NodeId& from, const wire::Map& map, Outbox& out) {
     if (kept_apart(from) == nullptr) return false;
     Dissent& dissent = dissent_.at(from);
     const bool withdrew = !map.complete && !map.chunks.has(dissent.chunk);
@@ -120,7 +120,7 @@ bool Download::stays_apart(const NodeId& from, const wire::Map& map, Outbox& out
         dissent.has = map.complete ? ChunkMap(grid_.count(), true) : map.chunks;
         return true;
     }
-    cancel_withdrawn(from, ChunkMap(grid_.count()), out);
+    call_off_withdrawn(now, from, ChunkMap(grid_.count()), out);
     const bool for_good = dissent.times >= kExcusesMax && !map.complete;
     dissent = {.times = dissent.times, .apart = for_good, .only_said = dissent.only_said};
     dissent.has = ChunkMap(grid_.count());
@@ -157,7 +157,7 @@ void Download::on_trial(Instant now, const NodeId& from, ChunkIndex chunk, bool 
     remember_links();
     trust_.refute(chunk, from);
     stored_at_ = now;
-    chain_dropped(out);
+    chain_dropped(now, out);
     deciding_ = chunk;  // its deceived neighbours wait for it
     // Of several it is not known who gave that link; and who still fetches may have gone on behind forged chunks.
     const Neighbour* const giver = givers.size() == 1 ? swarm_.find(givers.begin()->first) : nullptr;

@@ -161,7 +161,7 @@ void Download::on_first_hand(Instant now, ChunkIndex chunk, Bytes end_link, Outb
     const bool was_first_hand = first_hand();
     if (!grid_.is_last(chunk)) {
         if (trust_.refuted_by(chunk, end_link)) remember_links();
-        if (!trust_.add_own(chunk, end_link)) chain_dropped(out);
+        if (!trust_.add_own(chunk, end_link)) chain_dropped(now, out);
     }
     ++upstream_chunks_;
     if (!was_first_hand) send_map_to_all(out);
@@ -192,7 +192,7 @@ void Download::on_stored(Instant now, const NodeId& from, ChunkIndex chunk, Outb
                 const double share = static_cast<double>(request.got) / static_cast<double>(grid_.size_of(chunk));
                 context_.peer(request.from).on_overtaken(now - request.sent, share);
             }
-            overtake(now, request, out);
+            call_off(now, request, out);
             found = true;
             break;
         }

@@ -70,7 +70,7 @@ void Download::on_map(Instant now, const NodeId& from, const wire::Map& message,
         return;
     }
     if (!message.complete && message.chunks.count() != grid_.count()) return;
-    if (stays_apart(from, message, out)) return;
+    if (stays_apart(now, from, message, out)) return;
     // It was not told of chunks that it had.
     const bool lost_some = neighbour->answered && !message.complete && neighbour->has.has_beyond(message.chunks);
     if (lost_some && opened_ && have_.set_count() > 0) send_map(from, out);
@@ -87,7 +87,7 @@ void Download::on_map(Instant now, const NodeId& from, const wire::Map& message,
     if (message.offering && !takes_offers(*neighbour)) decline_offers(from, *neighbour, out);
     picker_.on_map(neighbour->has);
     if (!lost_some) return;
-    cancel_withdrawn(from, neighbour->has, out);
+    call_off_withdrawn(now, from, neighbour->has, out);
     if (neighbour->had_all) return;
     neighbour->withdrew = true;
     trust_.on_withdrawn(from);

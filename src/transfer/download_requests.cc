@@ -24,7 +24,7 @@ Request& Download::begin_request(Instant now, const NodeId& node, ChunkIndex chu
                 given_up.push_back(request);
             }
         }
-        for (const Request& request : given_up) overtake(now, request, out);
+        for (const Request& request : given_up) call_off(now, request, out);
     }
     context_.pay_for(now, grid_.size_of(chunk));
     picker_.close(chunk);
@@ -139,28 +139,22 @@ void Download::cancel_request(const Request& request, Outbox& out) {
     end_request(request.id);
 }
 
-void Download::overtake(Instant now, const Request& request, Outbox& out) {
-    context_.overtaken.call_off(now, request.from, request.id, request.got, out);
+void Download::call_off(Instant now, const Request& request, Outbox& out) {
+    if (request.kept) return cancel_request(request, out);  // its peer was not asked
+    context_.unanswered.call_off(now, request.from, request.id, request.got, out);
     end_request(request.id);
 }
 
 /// What is on its way may be of the chain that the node gave up, and would be held against its new one.
-void Download::cancel_withdrawn(const NodeId& node, const ChunkMap& has, Outbox& out) {
+void Download::call_off_withdrawn(Instant now, const NodeId& node, const ChunkMap& has, Outbox& out) {
     for (const Request& request : std::vector(requests_.all())) {
-        if (request.from == node && !has.has(request.chunk)) cancel_request(request, out);
+        if (request.from == node && !has.has(request.chunk)) call_off(now, request, out);
     }
 }
 
-void Download::forget_requests_of(Instant, const NodeId& node, bool tell, Outbox& out) {
-    for (bool found = true; found;) {
-        found = false;
-        for (const Request& request : requests_.all()) {
-            if (request.from != node) continue;
-            if (tell) out.push_back(CancelFetch{node, request.id});
-            end_request(request.id);
-            found = true;
-            break;
-        }
+void Download::forget_requests_of(const NodeId& node, bool tell, Outbox& out) {
+    for (const Request& request : std::vector(requests_.all())) {
+        if (request.from == node) tell ? cancel_request(request, out) : end_request(request.id);
     }
 }
 

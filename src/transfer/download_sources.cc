@@ -136,7 +136,7 @@ void Download::on_done(Instant now, const NodeId& from, Outbox& out) {
 }
 
 void Download::remove_neighbour(Instant now, const NodeId& node, Duration back_off, Outbox& out) {
-    forget_requests_of(now, node, true, out);
+    forget_requests_of(node, true, out);
     Neighbour* neighbour = swarm_.find(node);
     if (neighbour != nullptr && neighbour->answered && size_) picker_.on_map_gone(neighbour->has);
     if (neighbour != nullptr) dissent_.erase(node);
@@ -150,7 +150,7 @@ void Download::remove_neighbour(Instant now, const NodeId& node, Duration back_o
 
 void Download::on_node_gone(Instant now, const NodeId& node, Outbox& out) {
     if (over_) return;
-    forget_requests_of(now, node, false, out);
+    forget_requests_of(node, false, out);
     dissent_.erase(node);
     swarm_.note(node, Said::link_lost);
     if (swarm_.find(node) != nullptr) lose_neighbour(now, node, out);

@@ -190,7 +190,7 @@ bool Transfer::on_chunk(Instant now, NodeId from, RequestId request, const Diges
                         const ChunkEnd& end, Outbox& out) {
     const std::size_t begin = out.size();
     impl_->context.peer(from).bytes_in += end.bytes;
-    impl_->context.overtaken.on_end(from, request);
+    impl_->context.unanswered.on_end(from, request);
     Download* download = impl_->find(digest);
     if (download == nullptr) return false;
     const bool awaited = download->on_chunk(now, from, request, end, out);
@@ -222,7 +222,7 @@ void Transfer::on_unlike(Instant now, const Digest& digest, std::vector<ChunkInd
 }
 
 void Transfer::on_bytes(Instant now, NodeId from, RequestId request, std::uint64_t n) {
-    impl_->context.overtaken.on_bytes(now, from, request, n);
+    impl_->context.unanswered.on_bytes(now, from, request, n);
     for (auto& [digest, download] : impl_->downloads) {
         if (!download->on_bytes(now, from, request, n)) continue;
         download->idle = false;

@@ -68,12 +68,12 @@ const Digest* Transfer::Impl::dispatch(Instant now, const NodeId& from, const wi
         return nullptr;
     }
     if (const auto* m = std::get_if<wire::Busy>(&message)) {
-        context.overtaken.on_end(from, m->request);
+        context.unanswered.on_end(from, m->request);
         if (Download* d = find(m->digest)) d->on_busy(now, from, *m, out);
         return &m->digest;
     }
     if (const auto* m = std::get_if<wire::NotHere>(&message)) {
-        context.overtaken.on_end(from, m->request);
+        context.unanswered.on_end(from, m->request);
         if (Download* d = find(m->digest)) d->on_not_here(now, from, *m, out);
         return &m->digest;
     }

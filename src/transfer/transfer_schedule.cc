@@ -125,7 +125,7 @@ void Transfer::Impl::node_gone(Instant now, const NodeId& node, Outbox& out) {
     seeder.on_node_gone(now, node, out);
     if (context.peers.contains(node)) context.peer(node).on_link_down();
     context.waited_for.erase(node);
-    context.overtaken.on_node_gone(node);
+    context.unanswered.on_node_gone(node);
     settle_all(now, out);
 }
 

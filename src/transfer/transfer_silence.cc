@@ -11,7 +11,7 @@ constexpr Duration kNextTrial = 1s;
 }  // namespace
 
 void Transfer::Impl::judge_silence(Instant now, Outbox& out) {
-    for (const NodeId& node : context.overtaken.on_deadline(now, context.drop_after(), out)) {
+    for (const NodeId& node : context.unanswered.on_deadline(now, context.drop_after(), out)) {
         context.peer(node).name_as_overdue(now);
     }
     std::vector<NodeId> gone;
@@ -33,7 +33,7 @@ void Transfer::Impl::judge_silence(Instant now, Outbox& out) {
 }
 
 Instant Transfer::Impl::next_silence() const {
-    Instant next = context.overtaken.next_deadline(context.drop_after());
+    Instant next = context.unanswered.next_deadline(context.drop_after());
     for (const NodeId& node : context.waited_for) {
         const Peer& peer = context.peers.at(node);
         next = std::min(next, peer.silent_since() + (peer.moved() ? context.drop_after() : context.silent_after()));

@@ -103,6 +103,7 @@ struct SilentNet : Net {
     void send_data(NodeId to, const Endpoint&, wire::TransferMessage) override { data_to.push_back(to); }
     void fetch(Fetch one) override { fetches.push_back(one.request); }
     void cancel_fetch(NodeId, RequestId) override {}
+    void discard_fetch(RequestId) override {}
     void serve(Serve) override {}
     void cancel_serve(NodeId, RequestId) override {}
     void drop_data(NodeId, const std::string&) override {}

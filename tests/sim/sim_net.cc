@@ -151,6 +151,11 @@ void Port::cancel_fetch(NodeId from, RequestId request) {
     if (link != network_.links_.end() && link->second.up) send_data(from, {}, wire::Cancel{request});
 }
 
+void Port::discard_fetch(RequestId request) {
+    const auto found = fetches_.find(request);
+    if (found != fetches_.end() && !found->second.all_given) found->second.landing = nullptr;
+}
+
 void Port::serve(node::Serve order) {
     const Key key{order.to, order.request};
     if (!asked_.contains(key)) {
@@ -516,6 +521,11 @@ void Network::on_piece(std::size_t at, NodeId from, RequestId request, std::uint
     fetch.all_given = fetch.received == total;
     const auto landing = fetch.landing;
     if (bytes.size() > 0) host.core->on_fetch_bytes(from, request, bytes.size());
+    if (landing == nullptr) {
+        const auto cancelled = static_cast<std::uint8_t>(transfer::ChunkOutcome::cancelled);
+        if (offset + bytes.size() == total) end_fetch(host, request, cancelled);
+        return;
+    }
     host.core->store().land(landing, offset, std::move(bytes), std::nullopt,
                             [this, at, life = host.life, request](store::ChunkOutcome outcome) {
                                 Host& me = hosts_[at];

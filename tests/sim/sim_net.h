@@ -62,6 +62,7 @@ class Port final : public node::Net {
     void send_data(NodeId to, const Endpoint& address, wire::TransferMessage message) override;
     void fetch(node::Fetch order) override;
     void cancel_fetch(NodeId from, RequestId request) override;
+    void discard_fetch(RequestId request) override;
     void serve(node::Serve order) override;
     void cancel_serve(NodeId to, RequestId request) override;
     void drop_data(NodeId peer, const std::string& why) override;

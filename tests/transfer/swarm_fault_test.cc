@@ -35,17 +35,6 @@ SwarmSim::Ratios report(const SwarmSim& sim, const char* what) {
     return r;
 }
 
-/// By any of the nodes 1 to `last`.
-std::set<NodeId> called_silent(const SwarmSim& sim, std::size_t last) {
-    std::set<NodeId> silent;
-    for (std::size_t n = 1; n <= last; ++n) {
-        for (const PeerTotals& peer : sim.core(n).peers(sim.now())) {
-            if (peer.silent_until > sim.now()) silent.insert(peer.node);
-        }
-    }
-    return silent;
-}
-
 bool named(const std::vector<NodeId>& nodes, const NodeId& id) {
     return std::ranges::find(nodes, id) != nodes.end();
 }
@@ -169,7 +158,7 @@ TEST_CASE("who withholds a last chunk that others give is named as silent, and n
         sim.run(20s);
         CHECK(sim.ratios().unfinished == 0);
         sim.go_on(3s);
-        CHECK(called_silent(sim, 12) == std::set{sim.id(4)});
+        CHECK(sim.called_silent() == std::set{sim.id(4)});
     }
 }
 
@@ -186,9 +175,9 @@ TEST_CASE("who withholds a chunk early in a long fan-out is still named at its e
         for (std::size_t n = 5; n <= 16; ++n) sim.add_reader(n);
         sim.run(60s);
         sim.go_on(3s);
-        if (sim.withheld() == 0) continue;
+        if (sim.withholders().empty()) continue;
         ++lied;
-        CHECK(called_silent(sim, 16) == std::set{sim.id(4)});
+        CHECK(sim.called_silent() == std::set{sim.id(4)});
     }
     CHECK(lied >= 5);
 }

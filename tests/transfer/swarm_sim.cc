@@ -70,6 +70,7 @@ struct SwarmSim::Node : LocalBlobs {
     Instant downlink_free{};
     Instant processor_free{};
     std::map<RequestId, FetchChunk> fetches;
+    std::set<NodeId> let_down_by;
     Outcome result;
 };
 
@@ -451,18 +452,15 @@ void SwarmSim::handle(std::size_t n, Action& action) {
         node.result.blamed.push_back(blame->node);
     } else if (auto* drop = std::get_if<DropLink>(&action)) {
         node.result.dropped.push_back(drop->node);
+        break_link(index_of(drop->node), n);
     }
 }
 
 void SwarmSim::start_flow(std::size_t from, const ServeChunk& serve) {
     Node& node = *nodes_[from];
-    if (node.fault.silent) return;
-    if (node.fault.withholds_last && grid_.is_last(serve.chunk)) {
-        ++withheld_;
-        return;
-    }
-    if (node.fault.trickles) {
-        trickle(index_of(serve.to), from, serve.request);
+    if (node.fault.silent || node.fault.trickles || (node.fault.withholds_last && grid_.is_last(serve.chunk))) {
+        nodes_[index_of(serve.to)]->let_down_by.insert(id(from));
+        if (node.fault.trickles) trickle(index_of(serve.to), from, serve.request);
         return;
     }
     auto flow = std::make_shared<Flow>();
@@ -630,6 +628,24 @@ ChunkIndex SwarmSim::spread() const {
         }
     }
     return all.set_count();
+}
+
+std::set<NodeId> SwarmSim::withholders() const {
+    std::set<NodeId> found;
+    for (const auto& node : nodes_) {
+        if (!node->dead) found.insert(node->let_down_by.begin(), node->let_down_by.end());
+    }
+    return found;
+}
+
+std::set<NodeId> SwarmSim::called_silent() const {
+    std::set<NodeId> found;
+    for (const auto& node : nodes_) {
+        for (const PeerTotals& peer : node->core->peers(now_)) {
+            if (!node->dead && peer.silent_until > now_) found.insert(peer.node);
+        }
+    }
+    return found;
 }
 
 SwarmSim::Ratios SwarmSim::ratios() const {

@@ -110,8 +110,10 @@ class SwarmSim {
     [[nodiscard]] std::uint64_t busy() const { return busy_; }
     /// How often a node asked another to be its neighbour: in a real mesh each may need a new link.
     [[nodiscard]] std::uint64_t dials() const { return dials_; }
-    /// Requests for the last chunk that were taken and not answered.
-    [[nodiscard]] std::uint64_t withheld() const { return withheld_; }
+    /// The nodes that took a request of one that still lives, and sent nothing of the chunk, or next to nothing.
+    [[nodiscard]] std::set<NodeId> withholders() const;
+    /// Now, by any node that lives.
+    [[nodiscard]] std::set<NodeId> called_silent() const;
     /// How often a node sent the blob.
     [[nodiscard]] double sent(std::size_t node) const;
     /// How often the blob went to another zone than the source's, for each such zone.
@@ -185,7 +187,6 @@ class SwarmSim {
     std::uint64_t messages_ = 0;
     std::uint64_t busy_ = 0;
     std::uint64_t dials_ = 0;
-    std::uint64_t withheld_ = 0;
     std::priority_queue<Event> events_;
     std::vector<std::unique_ptr<Node>> nodes_;
     std::vector<std::size_t> holders_;

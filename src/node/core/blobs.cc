@@ -73,6 +73,8 @@ void Core::act(transfer::Action& action) {
         downloads_.fetch(*fetch);
     } else if (const auto* cancel = std::get_if<t::CancelFetch>(&action)) {
         parts_.net.cancel_fetch(cancel->from, cancel->request);
+    } else if (const auto* discard = std::get_if<t::DiscardFetch>(&action)) {
+        parts_.net.discard_fetch(discard->request);
     } else if (const auto* serve = std::get_if<t::ServeChunk>(&action)) {
         downloads_.serve(*serve);
     } else if (const auto* stop = std::get_if<t::CancelServe>(&action)) {

@@ -61,6 +61,8 @@ class Net {
     virtual void send_data(NodeId to, const Endpoint& address, wire::TransferMessage message) = 0;
     virtual void fetch(Fetch order) = 0;
     virtual void cancel_fetch(NodeId from, RequestId request) = 0;
+    /// Its landing gets no more bytes, and with the last of them it ends as cancelled.
+    virtual void discard_fetch(RequestId request) = 0;
     virtual void serve(Serve order) = 0;
     virtual void cancel_serve(NodeId to, RequestId request) = 0;
     virtual void drop_data(NodeId peer, const std::string& why) = 0;

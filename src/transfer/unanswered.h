@@ -1,7 +1,7 @@
-// Requests that are not needed any more, and that their peer had not begun to answer. To call one off at once would
-// hide who withholds a chunk: another node's copy always comes first. So one for each peer stays open, also beyond the
-// end of its download, until it is answered or overdue. It counts in no limit and keeps no link from being used.
-// A value inside the core.
+// Requests that are not needed any more, and that their peer had not begun to answer: another copy came first, the
+// peer took the chunk out of its map, or the chain was left. To cancel them at once would hide who withholds a chunk.
+// So a few for each peer stay open, also beyond the end of their download, until they are answered or overdue. They
+// count in no limit, and their bytes are not stored (docs/decisions/0031 and 0050). A value inside the core.
 #pragma once
 
 #include <cstdint>
@@ -14,7 +14,7 @@
 
 namespace fastreg::transfer {
 
-class Overtaken {
+class Unanswered {
   public:
     /// Calls the request off now, or when its peer has shown what it does with it.
     void call_off(Instant now, const NodeId& from, RequestId request, std::uint64_t got, Outbox& out);
@@ -28,6 +28,8 @@ class Overtaken {
     [[nodiscard]] std::vector<NodeId> on_deadline(Instant now, Duration patience, Outbox& out);
     [[nodiscard]] Instant next_deadline(Duration patience) const;
 
+    static constexpr std::size_t kPerPeer = 2;  // as many as it is asked for at a time in a swarm
+
   private:
     struct Open {
         RequestId request = 0;
@@ -38,7 +40,7 @@ class Overtaken {
         [[nodiscard]] Instant due(Duration patience) const { return answered() ? since : since + patience; }
     };
 
-    std::map<NodeId, Open> open_;
+    std::multimap<NodeId, Open> open_;
 };
 
 }  // namespace fastreg::transfer

@@ -1,5 +1,5 @@
-// A request that another node's copy has overtaken: when it is called off, and when its peer is named for it.
-#include "transfer/overtaken.h"
+// A request that is not needed any more: when it is called off, and when its peer is named for it.
+#include "transfer/unanswered.h"
 
 #include "core_rig.h"
 
@@ -71,29 +71,50 @@ TEST_CASE("who answers an overtaken request, however, is not named") {
 
 TEST_CASE("an overtaken request may wait for those before it and for this node, and not for those after it") {
     const Instant now{1'000'000'000};
-    Overtaken overtaken;
+    Unanswered unanswered;
     Outbox out;
-    overtaken.call_off(now, node(1), 7, 0, out);
-    overtaken.on_bytes(now + 1s, node(1), 6, 5000);
-    CHECK(overtaken.next_deadline(2s) == now + 3s);
-    overtaken.on_bytes(now + 2s, node(1), 7, 0);
-    overtaken.on_bytes(now + 3s, node(1), 8, 5000);
-    overtaken.on_bytes(now + 3s, node(1), 7, 1);  // as good as none
-    overtaken.on_end(node(1), 8);
-    CHECK(overtaken.next_deadline(2s) == now + 4s);
-    CHECK(overtaken.on_deadline(now + 4s, 2s, out) == std::vector{node(1)});
+    unanswered.call_off(now, node(1), 7, 0, out);
+    unanswered.on_bytes(now + 1s, node(1), 6, 5000);
+    CHECK(unanswered.next_deadline(2s) == now + 3s);
+    unanswered.on_bytes(now + 2s, node(1), 7, 0);
+    unanswered.on_bytes(now + 3s, node(1), 8, 5000);
+    unanswered.on_bytes(now + 3s, node(1), 7, 1);  // as good as none
+    unanswered.on_end(node(1), 8);
+    CHECK(unanswered.next_deadline(2s) == now + 4s);
+    CHECK(unanswered.on_deadline(now + 4s, 2s, out) == std::vector{node(1)});
 }
 
-TEST_CASE("one overtaken request of each peer stays open, and none whose bytes have begun to come") {
+TEST_CASE("two requests of each peer stay open, and none whose bytes have begun to come") {
     const Instant now{1'000'000'000};
-    Overtaken overtaken;
+    Unanswered unanswered;
     Outbox out;
-    overtaken.call_off(now, node(1), 1, 0, out);
-    overtaken.call_off(now, node(2), 2, 1023, out);
-    CHECK(out.empty());
-    overtaken.call_off(now, node(1), 3, 0, out);
-    overtaken.call_off(now, node(3), 4, 1024, out);
-    CHECK(out.size() == 2);
+    unanswered.call_off(now, node(1), 1, 0, out);
+    unanswered.call_off(now, node(2), 2, 1023, out);
+    unanswered.call_off(now, node(1), 3, 0, out);
+    unanswered.call_off(now, node(1), 4, 0, out);
+    unanswered.call_off(now, node(3), 5, 1024, out);
+    REQUIRE(out.size() == 5);
+    for (std::size_t i = 0; i < 3; ++i) CHECK(std::holds_alternative<DiscardFetch>(out[i]));
+    for (std::size_t i = 3; i < 5; ++i) CHECK(std::holds_alternative<CancelFetch>(out[i]));
+    unanswered.on_end(node(1), 1);  // to answer one is not enough
+    CHECK(unanswered.on_deadline(now + 2s, 2s, out) == std::vector{node(1), node(2)});
+}
+
+TEST_CASE("who takes a chunk out of its map has to answer the request for it all the same") {
+    CoreRig rig;
+    rig.start();
+    ChunkMap last(16);
+    last.set(15);
+    rig.source(1, last);
+    const FetchChunk owed = rig.all<FetchChunk>().at(0);
+    rig.map(1, rig.grid.blob_size(), ChunkMap(16));
+    CHECK(rig.all<DiscardFetch>().at(0).request == owed.request);  // its bytes may be forged
+    bool answers = false;
+    SUBCASE("it does not") {}
+    SUBCASE("it does") { answers = true; }
+    if (answers) rig.core.on_message(rig.now, node(1), wire::NotHere{owed.request, rig.digest}, rig.out);
+    rig.wait(2001ms);
+    CHECK(rig.core.overdue(rig.now, node(1)) == !answers);
 }
 
 }  // namespace fastreg::transfer
