@@ -55,6 +55,15 @@ Fault fault_of(const Conditions& conditions, std::size_t node, Instant start, Du
     return fault;
 }
 
+/// Those that took requests and sent nothing, and whom the others call so once the last request is overdue.
+void print_silent(SwarmSim& sim, const std::vector<std::size_t>& honest) {
+    sim.go_on(4s);
+    const std::set<NodeId> guilty = sim.withholders(), called = sim.called_silent();
+    std::printf("\"withholders\": %zu, \"withholders_named\": %td, \"honest_called_silent\": %td,\n", guilty.size(),
+                std::ranges::count_if(guilty, [&](const NodeId& id) { return called.contains(id); }),
+                std::ranges::count_if(honest, [&](std::size_t node) { return called.contains(sim.id(node)); }));
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -140,6 +149,7 @@ int main(int argc, char** argv) {
                 std::chrono::duration<double>(std::chrono::steady_clock::now() - real).count());
     std::printf("\"liars_named\": %zu, \"honest_named\": %zu, \"crossed\": %.3f, \"stall_s\": %.3f,\n",
                 liars_named.size(), honest_named.size(), sim.crossed(), seconds_of(stall));
+    print_silent(sim, counted);
     std::printf("\"dials\": %.1f,\n", static_cast<double>(sim.dials()) / static_cast<double>(options.nodes));
     print_list("took_s", took, ",");
     std::printf("\"step_s\": %.5f, \"parts\": [\n", seconds_of(step));
