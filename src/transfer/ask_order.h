@@ -16,6 +16,7 @@ enum class Ask {
     rarest,    // or the first, while no neighbour downloads
     endgame,   // a second copy of one of the last
     abroad,    // of another zone and another's share, by a gateway that stands still
+    stalled,   // of a first source that has not offered it, by a node that gets nothing else
     spare,     // of the node that fetches from a registry (fetcher_choice.h)
 };
 
@@ -34,7 +35,7 @@ struct AskOrder {
     // An offer before a reader: all nodes wait for that chunk, and one reader for the other. The fetcher last:
     // anybody can say that it is one, and two could turn a request away by turns.
     static constexpr std::array kUsual{
-        Ask::trial, Ask::offered, Ask::deciding, Ask::reader, Ask::rarest, Ask::abroad, Ask::spare};
+        Ask::trial, Ask::offered, Ask::deciding, Ask::reader, Ask::rarest, Ask::abroad, Ask::stalled, Ask::spare};
     // With no chunk open, looking at the offers only drops them.
     static constexpr std::array kEnd{Ask::trial, Ask::offered, Ask::endgame, Ask::spare};
     static constexpr std::array kPassing{Ask::trial, Ask::passing};

@@ -226,7 +226,7 @@ class Download {
     [[nodiscard]] FetchChunk order_for(const Request& request) const;
     [[nodiscard]] bool is_rationed(const NodeId& source) const;
     [[nodiscard]] bool is_urgent(const Request& request) const;
-    [[nodiscard]] bool is_stalled(const Request& request) const;
+    [[nodiscard]] bool is_stalled(Instant now, const NodeId& at) const;
 
     // download_slow.cc
     void mark_stale(Instant now);
@@ -237,6 +237,8 @@ class Download {
     [[nodiscard]] bool is_fetcher_to_ask(const Neighbour& neighbour) const;
     /// Only while nothing comes to this node.
     bool ask_fetcher(Instant now, Outbox& out);
+    /// For a chunk that it has not offered: this node stalls, and has no other one to ask.
+    bool ask_first_source(Instant now, Outbox& out);
     void end_standstill(Instant now, Outbox& out);
     /// All wait for the uplink of a source that offers each chunk once: it is never asked early.
     enum class CopyFrom { neighbour, offering_source };

@@ -92,6 +92,7 @@ bool Download::request_one(Instant now, Outbox& out) {
             case Ask::endgame: return ask_endgame(now, peers(), out);
             case Ask::abroad: return ask_beyond_share(now, peers(), out);
             case Ask::spare: return ask_fetcher(now, out);
+            case Ask::stalled: return ask_first_source(now, out);
         }
         return false;
     };

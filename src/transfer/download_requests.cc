@@ -30,7 +30,7 @@ Request& Download::begin_request(Instant now, const NodeId& node, ChunkIndex chu
     picker_.close(chunk);
     Request& request = requests_.add(now, context_, node, chunk);
     request.extra = extra;
-    request.stalled = is_stalled(request);
+    request.stalled = is_stalled(now, node);
     return request;
 }
 
@@ -40,12 +40,17 @@ bool Download::is_rationed(const NodeId& source) const {
     return neighbour == swarm_.all().end() || neighbour->second.offering;
 }
 
-bool Download::is_stalled(const Request& request) const {
-    Stall stall{.source_offers = is_rationed(request.from),
-                .age = request.sent - since_,
-                .stood = context_.standstill.stood(request.sent)};
+bool Download::is_stalled(Instant now, const NodeId& at) const {
+    const bool rationed = is_rationed(at);
+    const auto source = swarm_.all().find(at);
+    if (rationed && (source == swarm_.all().end() || !source->second.complete)) return false;
+    Stall stall{.source_offers = rationed,
+                .age = now - since_,
+                .stood = context_.standstill.stood(now),
+                .refusal = requests_.any_half_way() ? Duration{} : context_.standstill.refusal()};
     for (const Request& other : requests_.all()) {
-        if (other.stalled) stall.since_last = std::min<Duration>(stall.since_last, request.sent - other.sent);
+        if (!other.stalled || is_rationed(other.from) != rationed) continue;
+        stall.since_last = std::min<Duration>(stall.since_last, now - other.sent);
     }
     return stall.is_stalled();
 }
@@ -97,6 +102,7 @@ void Download::on_busy(Instant now, const NodeId& from, const wire::Busy& messag
         context_.standstill.on_refused();
     }
     pacing_.on_busy();
+    context_.standstill.on_refusal_after(now - request->sent);
     const bool other_blobs_come = context_.in_flight > requests_.counted();
     peer.avoid(now + pacing_.pause_after_busy(!offers && !requests_.any_half_way() && !other_blobs_come));
     end_request(message.request);

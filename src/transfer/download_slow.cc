@@ -112,6 +112,27 @@ bool Download::ask_fetcher(Instant now, Outbox& out) {
     return true;
 }
 
+bool Download::ask_first_source(Instant now, Outbox& out) {
+    if (!context_.standstill.may_ask_source() || std::ranges::any_of(requests_.all(), &Request::stalled)) return false;
+    const Peer* best = nullptr;  // by turns: anybody can say that it is one
+    for (const auto& [node, source] : swarm_.all()) {
+        if (!source.offering || source.far || !is_stalled(now, node)) continue;
+        const Peer& peer = context_.peer(node);
+        if (peer.was_silent(now) || peer.quarantined(now)) continue;
+        if (best == nullptr || peer.refused_at() < best->refused_at()) best = &peer;
+    }
+    if (best == nullptr || (!requests_.all().empty() && sources() > 0)) return false;
+    // Offers begin at the front, and what is on its way to another node is refused.
+    const ChunkMap& has = swarm_.find(best->id())->has;
+    const ChunkIndex end = trust_.usable_end();
+    auto chunk = picker_.rarest(has, {end / 2, end}, context_.rng);
+    if (!chunk) chunk = picker_.rarest(has, {0, end}, context_.rng);
+    if (!chunk || requests_.asked(best->id(), *chunk)) return false;
+    ask(now, best->id(), *chunk, false, false, out);
+    context_.standstill.on_source_asked();
+    return true;
+}
+
 void Download::end_standstill(Instant now, Outbox& out) {
     for (const Request& request : requests_.all()) {
         if (request.trial || now < standstill_due(request, CopyFrom::neighbour)) continue;

@@ -5,6 +5,7 @@
 #include "base/mutant.h"
 #include "transfer/download.h"
 #include "transfer/download_times.h"
+#include "transfer/urgency.h"
 
 namespace fastreg::transfer {
 namespace {
@@ -79,6 +80,8 @@ void Download::plan_wake(Instant now) {
     if (!trust_.whole()) at(links_due_);
     at(swarm_.next_dial(context_.options));
     at(beyond_share_from());
+    const Stall at_source{.source_offers = true, .refusal = context_.standstill.refusal()};
+    at(now + (at_source.after() - context_.standstill.stood(now)));
     bool has_fetcher = false;
     for (const auto& [node, neighbour] : swarm_.all()) {
         has_fetcher = has_fetcher || is_fetcher_to_ask(neighbour);

@@ -46,8 +46,8 @@ class Seeder {
     void on_blob_gone(const Digest& digest, Outbox& out);
     enum class Asked { freely, offered, elsewhere };
     /// A GetChunk came. While this node offers, it sends each chunk once: who asks for one that another node has or is
-    /// being sent shall ask `elsewhere`; so shall who asks when all offers are open, unless a reader waits (`urgent`).
-    Asked on_asked(Instant now, const NodeId& from, const Digest& digest, ChunkIndex chunk, bool urgent);
+    /// being sent shall ask `elsewhere`; so shall who asks when all offers are open, but see unoffered.h.
+    Asked on_asked(Instant now, const NodeId& from, const wire::GetChunk& ask);
     void on_served(Instant now, const NodeId& to, const Digest& digest, ChunkIndex chunk, bool ok, Outbox& out);
     void on_deadline(Instant now, Outbox& out);
     [[nodiscard]] Instant next_deadline() const;
@@ -101,6 +101,7 @@ class Seeder {
         FirstCopies first_copies;
         std::vector<OpenOffer> open;
         bool in_line = false;  // it may have something to offer, and there is no room
+        std::vector<NodeId> stalls_ended;  // whose; see UnofferedRequest
         Instant came{};        // a chunk from the registry, the last time
         bool pass_ended_since = false;  // then no neighbour begins the next, or a liar could with each message
         Instant look_again = Instant::never();  // when nobody can be offered anything now

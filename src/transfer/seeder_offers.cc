@@ -200,15 +200,17 @@ void Seeder::pump(Instant now, const Digest& digest, Seed& seed, Outbox& out) {
     }
 }
 
-Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const Digest& digest, ChunkIndex chunk, bool urgent) {
-    const auto it = seeds_.find(digest);
+Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const wire::GetChunk& ask) {
+    const ChunkIndex chunk = ask.chunk;
+    const auto it = seeds_.find(ask.digest);
     if (it == seeds_.end()) return Asked::freely;
     Seed& seed = it->second;
     const auto leech = seed.leeches.find(from);
     if (leech != seed.leeches.end()) leech->second.hear(now);
     if (!seed.offering || leech == seed.leeches.end() || leech->second.declined) return Asked::freely;
     const auto is_young = [&](const OpenOffer& offer) { return now < offer.opened + UnofferedRequest::kCopyAlone; };
-    UnofferedRequest request{.urgent = urgent,
+    UnofferedRequest request{.urgent = ask.urgent,
+                             .stalled = ask.stalled && std::ranges::count(seed.stalls_ended, from) == 0,
                              .open_to_asker = leech->second.open,
                              .room = may_offer(now, seed),
                              .all_offered = all_offered(seed),
@@ -218,7 +220,8 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const Digest& di
                              .open = open_offers(),
                              .asker_has_open = std::ranges::count(seed.open, from, &OpenOffer::to) > 0,
                              .young_one_open = std::ranges::any_of(seed.open, is_young),
-                             .has_copy = seed.first_copies.copies(chunk) > 0};
+                             .has_copy = seed.first_copies.copies(chunk) > 0,
+                             .stalls_ended = seed.stalls_ended.size()};
     const Instant fresh = now - request.time_to_pass_on(pace_, !line_.empty());
     request.just_taken = seed.first_copies.taken_after(chunk, fresh);
     for (OpenOffer& offer : seed.open) {
@@ -232,7 +235,9 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const Digest& di
         }
         (offer.since > fresh ? request.under_way : request.stuck) = true;
     }
-    if (!request.is_served()) {
+    if (!request.is_served() && request.ends_stall()) {
+        seed.stalls_ended.push_back(from);
+    } else if (!request.is_served()) {
         return request.gets_spare_copy() ? give_spare_copy(now, seed, from, leech->second, chunk) : Asked::elsewhere;
     }
     seed.first_copies.on_given_again(chunk, keepers_);

@@ -13,12 +13,22 @@ namespace fastreg::transfer {
 class Standstill {
   public:
     /// Bytes came, or this node is the reason that none can.
-    void on_bytes(Instant now) { moved_ = now; }
+    void on_bytes(Instant now) {
+        moved_ = now;
+        source_asks_ = 0;
+    }
     void on_second_copy(Instant now) { asked_ = now; }
     void on_fetcher_asked(Instant now) { fetcher_asked_ = now; }
     /// It was turned away: the next peer may be asked at once.
     void on_refused() { asked_ = {}; }
+    /// Of any request.
+    void on_refusal_after(Duration took) { refusal_ = took; }
+    void on_source_asked() { ++source_asks_; }
 
+    /// How long the last refusal took to come.
+    [[nodiscard]] Duration refusal() const { return refusal_; }
+    /// A first source, for a chunk that it has not offered. If that source is what is slow, all nodes stand and ask.
+    [[nodiscard]] bool may_ask_source() const { return source_asks_ < kSourceAsks; }
     /// How long no byte has come.
     [[nodiscard]] Duration stood(Instant now) const { return now - moved_; }
     /// When the node stands still, unless bytes come before.
@@ -39,9 +49,13 @@ class Standstill {
     }
 
   private:
+    static constexpr unsigned kSourceAsks = 3;  // in one standstill
+
     Instant moved_{};
     Instant asked_{};
     Instant fetcher_asked_{};
+    Duration refusal_{};
+    unsigned source_asks_ = 0;
 };
 
 }  // namespace fastreg::transfer

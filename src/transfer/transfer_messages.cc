@@ -11,7 +11,7 @@ void Transfer::Impl::on_get_chunk(Instant now, const NodeId& from, const wire::G
     if (in_grid && here) {
         context.send_window.on_asked(now, download != nullptr ? download->swarm().downloaders()
                                                               : seeder.downloaders(now, m.digest));
-        const Seeder::Asked asked = seeder.on_asked(now, from, m.digest, m.chunk, m.urgent);
+        const Seeder::Asked asked = seeder.on_asked(now, from, m);
         const std::vector<NodeId> others = download != nullptr ? download->others_with(m.chunk, from)
                                                                : seeder.others_with(m.digest, m.chunk, from);
         const Uploader::Precedence precedence{.offered = asked == Seeder::Asked::offered,

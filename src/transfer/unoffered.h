@@ -12,6 +12,7 @@ namespace fastreg::transfer {
 
 struct UnofferedRequest {
     bool urgent = false;            // a reader waits for the chunk
+    bool stalled = false;           // the node that asks (urgency.h), and it has got no chunk for that yet
     std::size_t open_to_asker = 0;  // offers that the node that asks was not sent yet
 
     bool room = false;         // the source may open another offer
@@ -30,6 +31,8 @@ struct UnofferedRequest {
     bool has_copy = false;   // a neighbour says that it has the chunk
     bool just_taken = false;  // one that has time left to pass it on
 
+    std::size_t stalls_ended = 0;  // by ends_stall(), of this blob
+
     /// With nothing else to send, a second copy costs nothing.
     [[nodiscard]] bool source_is_idle() const { return room && all_offered; }
 
@@ -46,7 +49,14 @@ struct UnofferedRequest {
         return urgent || stuck || room;
     }
 
-    /// Not served by that rule, it may get a spare copy: the registry is slower than the uplink, and all wait for the
+    /// Not served by that rule, a stalled node gets what wastes nothing: a first copy, or any of an idle source. Only a
+    /// few: where all stall this source is too slow, and each one more delays the others (docs/decisions/0051).
+    [[nodiscard]] bool ends_stall() const {
+        if (!stalled || stalls_ended >= kStallsEndedMax) return false;
+        return source_is_idle() || !(between_offers || under_way || has_copy);
+    }
+
+    /// Served by neither, it may get a spare copy: the registry is slower than the uplink, and all wait for the
     /// same few chunks. One at a time, and more only beside those of slow takers (docs/decisions/0040).
     [[nodiscard]] bool gets_spare_copy() const {
         // It waits for the registry, and what it was told of copies may be a lie. But if all were served who ask now,
@@ -58,6 +68,7 @@ struct UnofferedRequest {
 
     static constexpr std::size_t kOpenEach = 4;
     static constexpr std::size_t kOpenSpare = 4;
+    static constexpr std::size_t kStallsEndedMax = 4;
     static constexpr Duration kCopyAlone = 250ms;  // then its taker may be what is slow
 };
 

@@ -2,6 +2,7 @@
 // at once (docs/decisions/0042). The rules are in docs/PROTOCOL.md, "Transfer". A value.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 
 #include "base/ids.h"
@@ -32,20 +33,23 @@ struct Urgency {
     static constexpr std::size_t kCrowd = 3;
 };
 
-/// Which requests are called stalled. Those are not turned away, so that a chunk which one node alone has reaches all
-/// that have nothing else to fetch (docs/decisions/0047).
+/// Which requests are called stalled. Neighbours do not turn those away, so that a chunk which one node alone has
+/// reaches all that have nothing else to fetch (docs/decisions/0047, 0051).
 struct Stall {
     bool source_offers = false;  // the node that is asked: its uplink is what all wait for
     Duration age{};              // of the download
     Duration stood{};            // without a byte of any chunk
+    Duration refusal{};          // how long the last one took to come; zero while a chunk is half way
     Duration since_last = Duration::max();  // request of the download that was called so, and is still open
 
+    /// How long it has to stand. Behind full queues the word is needed sooner: one more refusal would take long, and
+    /// so will the answer.
+    [[nodiscard]] Duration after() const { return kAfter - std::min(refusal, kRefusalMax) * (source_offers ? 1 : 2); }
     /// Not before the first byte: a crowd would all get that late.
-    [[nodiscard]] bool is_stalled() const {
-        return !source_offers && stood >= kAfter && stood < age && since_last >= kAgainAfter;
-    }
+    [[nodiscard]] bool is_stalled() const { return stood >= after() && stood < age && since_last >= kAgainAfter; }
 
     static constexpr Duration kAfter = 200ms;
+    static constexpr Duration kRefusalMax = 75ms;
     static constexpr Duration kAgainAfter = 100ms;
 };
 

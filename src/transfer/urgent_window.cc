@@ -6,6 +6,7 @@ namespace fastreg::transfer {
 namespace {
 
 constexpr ChunkIndex kNear = 16;  // chunks: what is offered soon is waited for
+constexpr ChunkIndex kStrays = 2;  // of those: stalled nodes get chunks from anywhere
 constexpr Duration kOverdueAfter = 500ms;
 
 }  // namespace
@@ -23,7 +24,12 @@ bool UrgentWindow::out_of_turn(ChunkIndex head, const ChunkMap& have, const Swar
     if (head < kNear) return false;
     return std::ranges::none_of(swarm.all(), [&](const auto& entry) {
         const Neighbour& neighbour = entry.second;
-        return neighbour.answered && !neighbour.complete && neighbour.has.first_set(head - kNear) < head;
+        if (!neighbour.answered || neighbour.complete) return false;
+        const ChunkMap& has = neighbour.has;
+        const ChunkIndex end = std::min(head, has.count());
+        ChunkIndex count = 0;
+        for (ChunkIndex i = has.first_set(head - kNear); i < end; i = has.first_set(i + 1)) ++count;
+        return count > kStrays;
     });
 }
 

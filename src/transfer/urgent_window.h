@@ -18,7 +18,7 @@ class UrgentWindow {
     [[nodiscard]] static bool has_room(const Requests& requests);
     /// Of a reader that waits for `head`, where links are known up to `usable_end`.
     [[nodiscard]] static ChunkPicker::Range chunks(ChunkIndex head, ChunkIndex usable_end, const Options& options);
-    /// No downloader among the neighbours has one of the chunks right before it, so that it is not offered soon.
+    /// No downloader among the neighbours has three of the chunks right before it, so that it is not offered soon.
     [[nodiscard]] static bool out_of_turn(ChunkIndex head, const ChunkMap& have, const Swarm& swarm);
 
     /// No neighbour can be asked for the chunk that a reader waits for; true when that was first said long ago. In a

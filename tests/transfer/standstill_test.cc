@@ -318,4 +318,38 @@ TEST_CASE("asking the fetcher for a spare copy keeps the chunk from a neighbour 
     CHECK(rig.all<FetchChunk>()[0].stalled);  // the word was not spent on the fetcher
 }
 
+TEST_CASE("where a refusal takes long, a node says that it is stalled before it has had another") {
+    for (const Duration took : {Duration(1ms), Duration(70ms)}) {
+        BehindFetcher rig;
+        rig.gets(2, 1);
+        REQUIRE(rig.refused_after(took) == node(2));
+        rig.out.clear();
+        rig.wait(110ms - took);
+        CHECK(rig.all<FetchChunk>().at(0).stalled == (took == 70ms));
+    }
+}
+
+TEST_CASE("a stalled node whose neighbours have nothing asks first sources by turns, three times in one standstill") {
+    FewChunks rig;
+    rig.source(2, ChunkMap(64));
+    rig.wait(1s);
+    rig.comes_from(2, 0);
+    rig.offering_source(1);
+    rig.offering_source(3);
+    rig.out.clear();
+    rig.wait(199ms);
+    CHECK(rig.all<FetchChunk>().empty());
+    rig.wait(2ms);
+    for (std::size_t times = 1; times <= 3; ++times) {
+        REQUIRE(rig.all<FetchChunk>().size() == times);
+        const FetchChunk fetch = rig.all<FetchChunk>().back();
+        CHECK(fetch.from == node(times == 2 ? 3 : 1));
+        CHECK(fetch.stalled);
+        CHECK(fetch.chunk >= 32);  // far from those that are being offered
+        rig.core.on_message(rig.now, fetch.from, wire::Busy{fetch.request, rig.digest}, rig.out);
+    }
+    rig.wait(400ms);
+    CHECK(rig.all<FetchChunk>().size() == 3);
+}
+
 }  // namespace fastreg::transfer

@@ -28,6 +28,16 @@ SimOptions on_slow_links(std::size_t nodes, Duration rtt, std::uint64_t seed) {
     return options;
 }
 
+/// As the rig's links, whose queues make the round trip.
+SimOptions behind_queues(std::size_t nodes, ChunkIndex chunks, int mbit, std::uint64_t seed) {
+    SimOptions options = small(nodes, chunks, seed);
+    options.blob_time = Duration(chunks * kChunkSizeMin * 8 * 1000) / mbit;
+    options.rtt = 500ms / mbit;
+    options.socket_buffer = kChunkSizeMin / 4;
+    options.messages_have_size = options.window_turns = true;
+    return options;
+}
+
 SwarmSim::Ratios report(const SwarmSim& sim, const char* what) {
     const auto r = sim.ratios();
     MESSAGE(std::string(what) << ": p50 " << r.p50 << " p99 " << r.p99 << " max " << r.max
@@ -465,4 +475,42 @@ TEST_CASE("no node stands at the end for chunks that liars had first" * doctest:
             CHECK(millis_of(sim.outcome(n).stall) <= 500);
         }
     }
+}
+
+TEST_CASE("who withholds chunks is named though a forged chain is left meanwhile" * doctest::test_suite("long")) {
+    // All requests were cancelled with the chain.
+    std::size_t lied = 0;
+    for (std::uint64_t seed = 1; seed <= 60; ++seed) {
+        CAPTURE(seed);
+        SwarmSim sim(behind_queues(16, 16, 50, seed));
+        sim.make_complete(2);
+        sim.fault(2).forged_chain = true;
+        sim.fault(6).silent = sim.fault(10).trickles = sim.fault(14).withholds_last = true;
+        for (std::size_t n = 1; n <= 16; ++n) sim.add_reader(n);
+        sim.run(60s);
+        sim.go_on(4s);
+        CHECK(sim.ratios().unfinished == 0);
+        CHECK(sim.called_silent() == sim.withholders());
+        lied += sim.withholders().count(sim.id(14));
+    }
+    CHECK(lied >= 10);
+}
+
+TEST_CASE("a quarter of 32 nodes of 5 Mbit/s dies: one fan-out in 20 at most has a stall of over 500 ms" *
+          doctest::test_suite("long")) {
+    // Two in five had one: the first nodes to have a chunk have no neighbour with another.
+    std::set<std::uint64_t> stalled;
+    for (std::uint64_t seed = 1; seed <= 60; ++seed) {
+        SwarmSim sim(behind_queues(32, 24, 5, seed));
+        for (std::size_t n = 1; n <= 32; ++n) {
+            sim.add_reader(n);
+            if (n % 4 == 0) sim.fault(n).dies = sim.now() + sim.bound() / 2;
+        }
+        sim.run(60s);
+        CHECK(sim.ratios().unfinished == 0);
+        for (std::size_t n = 1; n <= 32; ++n) {
+            if (sim.outcome(n).stall > 500ms) stalled.insert(seed);
+        }
+    }
+    CHECK(stalled.size() <= 3);
 }

@@ -57,4 +57,16 @@ TEST_CASE("a taker has less time to pass a chunk on when the source is idle, and
     CHECK(UnofferedRequest{}.time_to_pass_on(pace, true) > usual);
 }
 
+TEST_CASE("a few stalled nodes get a chunk out of turn, if that wastes nothing") {
+    CHECK(UnofferedRequest{.stalled = true, .room = true, .all_offered = true, .has_copy = true}.ends_stall());
+    UnofferedRequest request{.stalled = true, .stalls_ended = 3};
+    CHECK(request.ends_stall());
+    SUBCASE("it is not stalled") { request.stalled = false; }
+    SUBCASE("all are, behind a slow source") { request.stalls_ended = 4; }
+    SUBCASE("another node is being sent the chunk") { request.under_way = true; }
+    SUBCASE("another node has it") { request.has_copy = true; }
+    SUBCASE("other blobs have their turn") { request.between_offers = true; }
+    CHECK_FALSE(request.ends_stall());
+}
+
 }  // namespace fastreg::transfer

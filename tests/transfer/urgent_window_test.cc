@@ -22,20 +22,20 @@ TEST_CASE("one request at a time is for readers") {
     CHECK(UrgentWindow::has_room(requests));
 }
 
-TEST_CASE("a reader is out of turn where no downloader has one of the sixteen chunks before") {
+TEST_CASE("a reader is out of turn where no downloader has three of the sixteen chunks before") {
     Swarm swarm;
     ChunkMap have(100);
     swarm.all()[node(1)] = {.answered = true, .has = ChunkMap(100, true), .complete = true};
     swarm.all()[node(2)] = {.answered = true, .has = ChunkMap(100)};
     CHECK_FALSE(UrgentWindow::out_of_turn(15, have, swarm));
     CHECK(UrgentWindow::out_of_turn(16, have, swarm));
-    swarm.all()[node(2)].has.set(30);
+    for (const ChunkIndex i : {30U, 35U, 40U}) swarm.all()[node(2)].has.set(i);
     CHECK_FALSE(UrgentWindow::out_of_turn(46, have, swarm));
     CHECK(UrgentWindow::out_of_turn(47, have, swarm));
 
     // What it has taken from here says nothing of the source's offers.
     for (ChunkIndex i = 60; i < 70; ++i) have.set(i);
-    swarm.all()[node(2)].has.set(65);
+    for (const ChunkIndex i : {65U, 66U, 67U}) swarm.all()[node(2)].has.set(i);
     CHECK(UrgentWindow::out_of_turn(70, have, swarm));
 }
 
