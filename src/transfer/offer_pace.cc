@@ -18,6 +18,7 @@ constexpr Duration kArriveMin = 2s;
 constexpr Duration kArriveFirst = 30s;  // while nobody knows how long a chunk takes
 constexpr Duration kSlowFirst = 5s;
 constexpr std::size_t kPlacesMax = 32;
+constexpr int kSamplesMax = 8;  // a mean up to there, then a moving average
 
 }  // namespace
 
@@ -26,9 +27,12 @@ void OfferPace::on_answer(Duration took) { answer_ = std::min(answer_, took); }
 void OfferPace::on_arrived(Instant now, Instant opened) {
     // While offers are open the time between two that end is what a chunk takes this node's uplink. Before this one
     // it may have waited for a registry.
-    if (arrived_ != Instant{}) {
+    // The first ones share the uplink and end together: the time until then counts as well (docs/decisions/0052).
+    if (arrived_ == Instant{} && !measured()) samples_ = 0;
+    if (arrived_ != Instant{} || samples_ == 0) {
         const Duration took = now - std::max(arrived_, opened);
-        chunk_time_ = measured() ? chunk_time_ + (took - chunk_time_) / 8 : took;
+        samples_ = std::min(samples_ + 1, kSamplesMax);
+        chunk_time_ += (took - chunk_time_) / samples_;
     }
     arrived_ = now;
 }
@@ -47,7 +51,9 @@ Duration OfferPace::ignored_after() const {
     return answer_ >= most / 2 ? most : std::max(most / kIgnoredAfterOneIn, answer_ * 2);
 }
 
-Duration OfferPace::ask_within() const { return std::max<Duration>(kLapseMin, chunk_time_ * kLapseAfter); }
+Duration OfferPace::ask_within() const {
+    return measured() ? std::max<Duration>(kLapseMin, chunk_time_ * kLapseAfter) : kLapseMin;
+}
 
 Duration OfferPace::slow_after() const {
     return measured() ? std::max<Duration>(kSlowMin, chunk_time_ * kLapseAfter) : kSlowFirst;

@@ -19,7 +19,7 @@ class OfferPace {
     void on_pause() { arrived_ = {}; }
 
     /// False until two chunks have arrived in a row.
-    [[nodiscard]] bool measured() const { return chunk_time_.count() > 0; }
+    [[nodiscard]] bool measured() const { return samples_ > 1 && chunk_time_.count() > 0; }
     /// Offers that may wait for their chunk, where `least` do for a way without a round trip.
     [[nodiscard]] std::size_t places(std::size_t least) const;
     /// Until an offer that is not asked for fills no place, and until it lapses.
@@ -40,6 +40,7 @@ class OfferPace {
   private:
     Instant arrived_{};      // a chunk that was offered, the last time
     Duration chunk_time_{};  // from one such chunk to the next
+    int samples_ = 0;        // of that
     Duration answer_ = Duration::max();
 };
 

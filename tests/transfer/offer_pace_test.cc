@@ -7,13 +7,14 @@ namespace fastreg::transfer {
 namespace {
 
 struct Uplink {
-    /// So many chunks arrive, each so long after the one before; all were offered long ago.
+    /// So many chunks arrive, each so long after the one before; all were offered at the start.
     void sends(int chunks, Duration each) {
-        for (int i = 0; i < chunks; ++i) pace.on_arrived(now = now + each, Instant{});
+        for (int i = 0; i < chunks; ++i) pace.on_arrived(now = now + each, start);
     }
 
     OfferPace pace;
-    Instant now{1'000'000'000};
+    const Instant start{1'000'000'000};
+    Instant now = start;
 };
 
 }  // namespace
@@ -28,6 +29,15 @@ TEST_CASE_FIXTURE(Uplink, "nobody is taken for lost, and nothing is offered agai
     CHECK(pace.lost_after() == Duration(2400ms));
     CHECK(pace.pass_on_within() == Duration(2700ms));
     CHECK(pace.arrive_within() == 6400ms);
+}
+
+TEST_CASE_FIXTURE(Uplink, "two first chunks that shared the uplink and end together do not make it look quick") {
+    // It took a chunk for 30 ms, sent eight at a time, and gave them up for lost before they could arrive.
+    pace.on_answer(30ms);
+    sends(1, 390ms);
+    sends(1, 30ms);
+    CHECK(pace.places(4) == 4);
+    CHECK(pace.slow_after() == 16 * 210ms);
 }
 
 TEST_CASE_FIXTURE(Uplink, "on a quick uplink a node still has time to answer") {
