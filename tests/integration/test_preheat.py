@@ -8,7 +8,7 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from harness import FASTREG, MANIFEST, Mesh, check, digest_of, equal, file_of, flip, run_cases, until  # noqa: E402
-from upstream import Upstream, once  # noqa: E402
+from upstream import Upstream, mirrored, once  # noqa: E402
 
 INDEX = "application/vnd.oci.image.index.v1+json"
 
@@ -157,6 +157,26 @@ def test_an_image_of_another_registry_is_fetched_once_for_all():
             once(upstream, parts[1:])
         finally:
             upstream.close()
+
+
+def test_a_registry_that_is_away_for_a_moment_does_not_fail_it():
+    """One 503 for a manifest ended a node's whole pull."""
+    with mirrored(1) as (mesh, upstream):
+        digest, text = upstream.push_manifest("library/app", "amd64", [os.urandom(90_000)])
+        child = {"mediaType": MANIFEST, "digest": digest, "size": len(text), "platform": {"os": "linux", "architecture": "amd64"}}
+        index = json.dumps({"schemaVersion": 2, "mediaType": INDEX, "manifests": [child]}).encode()
+        equal(upstream.request("PUT", "/v2/library/app/manifests/v1", index, {"Content-Type": INDEX}).status, 201, "the index")
+        upstream.stumble = lambda path: 503 if digest in path else None
+        command = subprocess.Popen([FASTREG, "pull", "library/app:v1", "--platform", "all", "--data-dir", mesh[1].data_dir],
+                                   stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        try:
+            first = command.stderr.readline()
+            del upstream.stumble
+            said = command.communicate(timeout=60)
+        finally:
+            command.kill()
+        check("tries again" in first and digest in first, f"{first} {said}")
+        equal((command.returncode, nodes_with(mesh, parts_of(digest, text))), (0, [1]), f"in the end: {said}")
 
 
 def test_a_node_that_does_not_answer_holds_up_nobody():

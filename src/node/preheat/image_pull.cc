@@ -53,7 +53,7 @@ void ImagePull::go_on() {
             const Digest digest = manifests_.back();
             manifests_.pop_back();
             ++open_;
-            ask_manifest(digest);
+            ask_manifest({.digest = digest, .manifest = true});
         } else if (!blobs_.empty()) {
             const Part part = blobs_.back();
             blobs_.pop_back();
@@ -67,20 +67,21 @@ void ImagePull::go_on() {
     if (running() && open_ == 0) end(wire::PullState::done, {});
 }
 
-void ImagePull::ask_manifest(const Digest& digest) {
+void ImagePull::ask_manifest(const Part& part) {
     r::GetManifest get;
     get.name = name_;
-    get.reference = digest;
-    service_.read_manifest(get, own_client(), [self = shared_from_this(), digest](const ServiceAnswer& said) {
-        self->on_manifest(digest, said);
+    get.reference = part.digest;
+    service_.read_manifest(get, own_client(), [self = shared_from_this(), part](const ServiceAnswer& said) {
+        self->on_manifest(part, said);
     });
 }
 
-void ImagePull::on_manifest(const Digest& digest, const ServiceAnswer& said) {
-    --open_;
+void ImagePull::on_manifest(const Part& part, const ServiceAnswer& said) {
     if (!running()) return;
     const auto* answer = std::get_if<r::Answer>(&said.what);
-    if (answer == nullptr || answer->head.status != 200) return fail(digest, refusal_in_words(said));
+    if (answer == nullptr || answer->head.status != 200) return on_refusal(part, said);
+    --open_;
+    const Digest& digest = part.digest;
     const auto manifest = r::parse_manifest(as_bytes(answer->body), answer->head.headers.get("Content-Type"));
     if (!manifest) return fail(digest, manifest.error().message);
     add({digest, answer->body.size(), true});  // it may have come from memory, or through it
@@ -102,11 +103,19 @@ void ImagePull::ask_blob(const Part& part) {
     get.digest = part.digest;
     service_.handle(get, own_client(), [self = shared_from_this(), part](const ServiceAnswer& said) {
         const auto* answer = std::get_if<r::Answer>(&said.what);
-        if (answer != nullptr && answer->head.status != 200) {
-            --self->open_;
-            return self->fail(part.digest, refusal_in_words(said));
-        }
-        self->fetch(part);
+        if (answer != nullptr && answer->head.status != 200) return self->on_refusal(part, said);
+        self->fetch({part.digest, part.size});
+    });
+}
+
+void ImagePull::on_refusal(Part part, const ServiceAnswer& said) {
+    if (!running()) return;
+    const auto* answer = std::get_if<r::Answer>(&said.what);
+    const bool transient = answer != nullptr && (answer->head.status == 429 || answer->head.status >= 500);
+    if (!transient || ++part.tries == kTries) return fail(part.digest, refusal_in_words(said));
+    why_ = about(part.digest, refusal_in_words(said));
+    core_.later(kTryAgain, [self = shared_from_this(), part] {
+        if (self->running()) part.manifest ? self->ask_manifest(part) : self->ask_blob(part);
     });
 }
 

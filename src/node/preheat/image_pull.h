@@ -50,10 +50,12 @@ class ImagePull : public std::enable_shared_from_this<ImagePull> {
 
     [[nodiscard]] bool running() const { return state_ == wire::PullState::running; }
     void go_on();
-    void ask_manifest(const Digest& digest);
-    void on_manifest(const Digest& digest, const ServiceAnswer& said);
+    void ask_manifest(const Part& part);
+    void on_manifest(const Part& part, const ServiceAnswer& said);
     void add(Part part);
     void ask_blob(const Part& part);
+    /// Of either question. It is asked again after a 429 or 5xx: owners and registries come back.
+    void on_refusal(Part part, const ServiceAnswer& said);
     void fetch(Part part);
     void on_here(const Part& part);
     /// Why a blob did not come, and what those said who have it.
