@@ -114,7 +114,7 @@ Exit pull_image(const Invocation& invocation, const AdminClient& node, const Con
     if (!answer.ok()) return refuse(answer, console);
     const std::uint64_t id = number_at(answer.json, {"id"});
     bool told = false;
-    while (invocation.wait && text_at(answer.json, {"state"}) == "running") {
+    while ((invocation.wait || interrupt.seen()) && text_at(answer.json, {"state"}) == "running") {
         told = told || tell_trouble(answer.json, console);
         console.show_progress(coming_now(answer.json));
         pause_for(pace.poll);

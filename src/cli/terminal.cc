@@ -83,7 +83,10 @@ void pause_for(Duration span) { (void)::poll(nullptr, 0, static_cast<int>(millis
 
 Interrupt::Interrupt() {
     interrupted = 0;
-    before_ = std::signal(SIGINT, [](int) { interrupted = 1; });
+    before_ = std::signal(SIGINT, [](int) {
+        interrupted = 1;
+        std::signal(SIGINT, SIG_DFL);
+    });
 }
 
 Interrupt::~Interrupt() { std::signal(SIGINT, before_ == SIG_ERR ? SIG_DFL : before_); }

@@ -43,7 +43,7 @@ struct Console {
 /// Sleeps; a signal may end it early.
 void pause_for(Duration span);
 
-/// While one lives, Ctrl-C is noted and ends nothing. One at a time.
+/// While one lives, the first Ctrl-C is only noted; a second one ends the program. One at a time.
 class Interrupt {
   public:
     Interrupt();

@@ -230,6 +230,26 @@ def test_ctrl_c_ends_it_everywhere_and_it_goes_on_from_there():
         check(max(came()) < len(layer) + 3_000_000, f"what had come did not come again: {came()}")
 
 
+def test_ctrl_c_while_the_registry_hangs():
+    """With --no-wait it was lost, and no number of them ended the command."""
+    for twice in (False, True):
+        with mirrored(1, "--download-limit", "1MiB") as (mesh, upstream):
+            upstream.push_manifest("library/app", "v1", [os.urandom(8_000_000)])
+            upstream.holds_back = lambda path: "/manifests/" in path
+            command = subprocess.Popen([FASTREG, "pull", "library/app:v1", "--no-wait", "--data-dir", mesh[1].data_dir],
+                                       stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+            try:
+                until(lambda: any("/manifests/" in path for _, path in upstream.asked), "the registry is asked")
+                command.send_signal(signal.SIGINT)
+                if twice:
+                    until(lambda: command.send_signal(signal.SIGINT) or command.poll() is not None, "it ends", 5)
+                upstream.holds_back = lambda path: False
+                said = command.communicate(timeout=60)
+            finally:
+                command.kill()
+            equal(command.returncode, -signal.SIGINT if twice else 5, str(said))
+
+
 def test_a_fan_out_is_watched_from_before_it_begins():
     """`blob --watch` and `peers --watch` on a node that has nothing yet."""
     with Mesh(3, "--replicas", "1", "--download-limit", "3MiB") as mesh:
