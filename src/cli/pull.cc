@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <ostream>
 
 #include "base/bytes.h"
@@ -12,32 +13,48 @@
 namespace fastreg::cli {
 namespace {
 
-constexpr std::size_t kBarColumns = 24;
-constexpr std::size_t kSlowestShown = 3;
+/// How much the line of progress tells.
+struct ProgressLayout {
+    std::size_t bar;      // columns
+    bool total;           // bytes in all
+    std::size_t slowest;  // names
+};
+constexpr std::array<ProgressLayout, 4> kLayouts{{{24, true, 3}, {8, true, 2}, {8, false, 1}, {0, false, 1}}};
+
+std::string bar_of(std::uint64_t here, std::uint64_t all, std::size_t columns) {
+    if (columns == 0) return {};
+    const double share = all == 0 ? 0 : static_cast<double>(here) / static_cast<double>(all);
+    const auto full = static_cast<std::size_t>(share * static_cast<double>(columns));
+    return "[" + std::string(full, '#') + std::string(columns - full, '.') + "] ";
+}
 
 /// "[########................] 12 of 16 nodes, 3.1 GiB of 4.0 GiB, 812.0 MiB/s, 1s left; slowest: node7, node3".
-std::string coming_now(const Json& run) {
+std::string coming_now(const Json& run, const ProgressLayout& layout) {
     const std::uint64_t all = number_at(run, {"bytes"});
     const std::uint64_t here = all - std::min(all, number_at(run, {"bytes_left"}));
-    const auto full = all == 0 ? 0 : static_cast<std::size_t>(static_cast<double>(here) / static_cast<double>(all) *
-                                                              static_cast<double>(kBarColumns));
-    std::string text = "[" + std::string(full, '#') + std::string(kBarColumns - full, '.') + "] " +
-                       grouped(number_at(run, {"nodes", "done"})) + " of " +
+    std::string text = bar_of(here, all, layout.bar) + grouped(number_at(run, {"nodes", "done"})) + " of " +
                        counted(number_at(run, {"nodes", "all"}), "node");
     const std::uint64_t failed = number_at(run, {"nodes", "failed"});
     if (failed > 0) text += " (" + grouped(failed) + " failed)";
-    text += ", " + human_bytes(here) + " of " + human_bytes(all) + ", " +
+    text += ", " + human_bytes(here) + (layout.total ? " of " + human_bytes(all) : "") + ", " +
             human_bytes(number_at(run, {"bytes_per_second"})) + "/s";
     if (const Json& left = at(run, {"left_s"}); left.is_number()) {
         text += ", " + human_span(static_cast<std::uint64_t>(left.get<double>()) + 1) + " left";
     }
     const Json& slowest = at(run, {"slowest"});
     if (slowest.is_array() && !slowest.empty() && number_at(run, {"nodes", "all"}) > 1) {
-        for (std::size_t i = 0; i < std::min(slowest.size(), kSlowestShown); ++i) {
+        for (std::size_t i = 0; i < std::min(slowest.size(), layout.slowest); ++i) {
             text += (i == 0 ? "; slowest: " : ", ") + text_at(slowest[i], {"name"});
         }
     }
     return text;
+}
+
+/// In the first layout that fits, from `layout` on: it only shrinks, or the line would jump with its numbers.
+void show_coming(const Json& run, std::size_t& layout, const Console& console) {
+    const auto line = [&] { return coming_now(run, kLayouts[layout]); };
+    while (layout + 1 < kLayouts.size() && columns_of(line()) >= static_cast<std::size_t>(console.width)) ++layout;
+    console.show_progress(line());
 }
 
 Exit print_pulled(const Invocation& invocation, const Json& run, const Console& console) {
@@ -114,9 +131,10 @@ Exit pull_image(const Invocation& invocation, const AdminClient& node, const Con
     if (!answer.ok()) return refuse(answer, console);
     const std::uint64_t id = number_at(answer.json, {"id"});
     bool told = false;
+    std::size_t layout = 0;
     while ((invocation.wait || interrupt.seen()) && text_at(answer.json, {"state"}) == "running") {
         told = told || tell_trouble(answer.json, console);
-        console.show_progress(coming_now(answer.json));
+        show_coming(answer.json, layout, console);
         pause_for(pace.poll);
         answer = interrupt.seen() ? ask(node, "POST", "/v1/pull", Json{{"stop", id}})
                                   : ask(node, "GET", "/v1/pull?id=" + std::to_string(id));

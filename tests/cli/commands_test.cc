@@ -375,6 +375,8 @@ TEST_CASE("pull waits for all nodes, and is exit code 5 with a list of those tha
         CHECK(ran.says(part));
     }
     CHECK(fake.asked().find(R"(POST /v1/pull {"ref":"team/app:v1","nodes":"all","platform":""})") != std::string::npos);
+    const Ran narrow = run_cli({"pull", "team/app:v1", "--nodes", "all", "--data-dir", fake.data_dir()}, 80, true);
+    CHECK(narrow.says("[#####...] 1 of 3 nodes, 2.0 MiB, 512 KiB/s, 3s left; slowest: web-3"));
     const FakeNode other(Script{{"POST /v1/pull", {json_reply(202, going)}}});
     const Ran begun = run_cli({"pull", "team/app:v1", "--no-wait", "--data-dir", other.data_dir()});
     CHECK(begun.code() == 0);
