@@ -66,6 +66,11 @@ DownloadView Download::explain(Instant now) const {
         if (have_.has(next) || (view.awaited && view.awaited->chunk <= next)) continue;
         view.awaited = AwaitedChunk{next, {}, {}};
     }
+    if (!view.awaited && opened_ && window_ == 0 && !have_.full()) {
+        const auto oldest = std::ranges::min_element(requests_.all(), {}, &Request::sent);
+        const ChunkIndex chunk = oldest != requests_.all().end() ? oldest->chunk : have_.first_missing();
+        view.awaited = AwaitedChunk{chunk, {}, {}, false};
+    }
     for (const Request& request : requests_.all()) {
         if (!view.awaited || request.chunk != view.awaited->chunk) continue;
         view.awaited->asked_of.push_back(request.from);

@@ -45,11 +45,12 @@ struct PeerView {
     Duration chunk_takes{};    // from request to last byte, of late and of any blob; 0 before the first
 };
 
-/// The chunk that a reader of the blob waits for.
+/// Of the chunks that readers wait for, the first; else the one asked for longest ago, or the first that is missing.
 struct AwaitedChunk {
     ChunkIndex chunk = 0;
     std::vector<NodeId> asked_of;  // those it is under way from, or was; none: nobody was asked yet
     Duration asked{};              // since the first of them was
+    bool by_reader = true;
 };
 
 /// One download, as of now.
@@ -65,7 +66,7 @@ struct DownloadView {
     std::size_t landed = 0;                 // chunks whose bytes are all here, and that wait for the disk
     Duration without_source{};              // no progress and no usable source for so long
     Duration patience{};                    // it is given up when that comes to so much
-    std::optional<AwaitedChunk> awaited;    // of all readers the one nearest to the beginning; none reads: nothing
+    std::optional<AwaitedChunk> awaited;
     std::map<NodeId, std::uint64_t> size_claims;  // while the size is not known
     std::vector<PeerView> peers;            // those that answer first
 };

@@ -222,6 +222,12 @@ def test_ctrl_c_ends_it_everywhere_and_it_goes_on_from_there():
 
         before, number = min(came()), mesh[1].json("pull", "team/app:v1", "--nodes", "all", "--no-wait")["id"]
         until(lambda: min(came()) > before + 2_000_000, "each of them pulls again")
+
+        def why(subject, code):
+            causes = json.loads(mesh[2].cli("why", subject, "--json", code=None).stdout)["causes"]
+            return next(cause for cause in causes if cause["code"] == code)
+        check(digest_of(layer) in why("team/app:v1", "parts_coming")["do"], "`why` names the layer")
+        check("awaited_chunk" in why(digest_of(layer), "downloading"), "and the chunk")
         equal(mesh[1].json("pull", "--stop", str(number))["state"], "stopped", "one that nobody waits for")
         until(quiet, "no byte moves any more", 10)
         mesh[1].cli("pull", "--stop", "team/app:v1", code=2)

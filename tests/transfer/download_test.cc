@@ -385,7 +385,9 @@ TEST_CASE("a download tells whom it asked, what they said, how fast it is, and w
     CHECK(view.peers[1].said == Said::waited_for);
     CHECK(view.have == 0);
     CHECK(view.last_chunk == Instant::never());
-    CHECK_FALSE(view.awaited);  // nobody reads
+    REQUIRE(view.awaited);  // nobody reads, as in a preheat
+    CHECK_FALSE(view.awaited->by_reader);
+    CHECK(view.awaited->chunk == rig.all<FetchChunk>().front().chunk);
     rig.core.add_reader(rig.now, rig.digest, 1, 3 * kChunkSizeMin, 5 * kChunkSizeMin, rig.out);
     rig.now = rig.now + 100ms;
     view = *rig.core.explain(rig.now, rig.digest);

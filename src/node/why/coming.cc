@@ -32,6 +32,24 @@ Told who_said(const BlobFacts& blob, std::initializer_list<Said> words) {
 /// Below this a chunk is under way, not late.
 constexpr Duration kChunkLate = 1s;
 
+/// Since its last chunk came, or it began.
+Duration stood(const BlobFacts& blob) {
+    const transfer::DownloadView& pull = *blob.download;
+    return blob.now - (pull.last_chunk == Instant::never() ? pull.since : pull.last_chunk);
+}
+
+/// A sentence with a space in front, or nothing.
+std::string late_chunk(const BlobFacts& blob) {
+    const auto& awaited = blob.download->awaited;
+    if (!awaited || (awaited->asked_of.empty() ? stood(blob) : awaited->asked) < kChunkLate) return {};
+    const std::string who = awaited->by_reader ? " Who reads it" : " It";
+    const std::string waits = who + " waits for chunk " + std::to_string(awaited->chunk);
+    if (awaited->asked_of.empty()) return waits + ", which no member is asked for now.";
+    std::vector<std::string> names;
+    for (const NodeId& node : awaited->asked_of) names.push_back(node_in_words(blob.who(node)));
+    return waits + ", asked of " + listed(names) + " " + span_in_words(awaited->asked) + " ago.";
+}
+
 void why_how_far(const BlobFacts& blob, Causes& causes) {
     const transfer::DownloadView& pull = *blob.download;
     std::string text = "It is on its way here, for " + span_in_words(blob.now - pull.since) + " now: ";
@@ -54,16 +72,8 @@ void why_how_far(const BlobFacts& blob, Causes& causes) {
     }
     const Told sources = who_said(blob, {Said::answers, Said::busy});
     if (!sources.names.empty()) text += " Asked of " + listed(sources.names) + ".";
-    std::vector<std::string> asked_of;
+    Cause& told = causes.plain(cause::kDownloading, text + late_chunk(blob));
     if (pull.awaited) {
-        for (const NodeId& node : pull.awaited->asked_of) asked_of.push_back(node_in_words(blob.who(node)));
-    }
-    if (!asked_of.empty() && pull.awaited->asked >= kChunkLate) {
-        text += " Who reads it waits for chunk " + std::to_string(pull.awaited->chunk) + ", asked of " +
-                listed(asked_of) + " " + span_in_words(pull.awaited->asked) + " ago.";
-    }
-    Cause& told = causes.plain(cause::kDownloading, text);
-    if (!asked_of.empty()) {
         told.with("awaited_chunk", static_cast<std::uint64_t>(pull.awaited->chunk))
             .with("asked_ms", static_cast<std::uint64_t>(millis_of(pull.awaited->asked)));
     }
@@ -95,14 +105,13 @@ void why_it_waits(const BlobFacts& blob, Causes& causes) {
                        "`fastreg verify` on those nodes; a digest has one size only.")
             .with("claims", claims);
     }
-    const Instant moved = pull.last_chunk == Instant::never() ? pull.since : pull.last_chunk;
-    if (pull.landed > 0 && blob.now - moved > kSlowDisk) {
+    if (pull.landed > 0 && stood(blob) > kSlowDisk) {
         causes.problem(cause::kDiskWaits,
                        count_of(pull.landed, "chunk") + " of it arrived, and this node's disk has taken nothing for " +
-                           span_in_words(blob.now - moved) + ".",
+                           span_in_words(stood(blob)) + ".",
                        "`iostat -x 1` and `dmesg` here; a disk that hangs holds up everything it is to keep.")
             .with("waiting", static_cast<std::uint64_t>(pull.landed))
-            .with("for_s", static_cast<std::uint64_t>((blob.now - moved) / 1s));
+            .with("for_s", static_cast<std::uint64_t>(stood(blob) / 1s));
     }
 }
 

@@ -123,6 +123,7 @@ std::string missing_because(const PartFacts& part, const ReferenceFacts& referen
 void why_parts(const ReferenceFacts& reference, Causes& causes) {
     std::size_t here = 0, coming = 0, elsewhere = 0, wanted = 0, told = 0;
     std::uint64_t bytes = 0;
+    std::vector<std::string> first_coming;
     for (const PartFacts& part : reference.parts) {
         if (part.foreign) continue;
         ++wanted;
@@ -138,7 +139,7 @@ void why_parts(const ReferenceFacts& reference, Causes& causes) {
         if (part.here) {
             ++here;
         } else if (part.coming) {
-            ++coming;
+            if (++coming <= kPartsTold) first_coming.push_back(part.digest.str());
         } else if (const auto missing = missing_because(part, reference); missing.empty()) {
             ++elsewhere;
         } else if (++told <= kPartsTold) {
@@ -156,9 +157,10 @@ void why_parts(const ReferenceFacts& reference, Causes& causes) {
             .with("parts", static_cast<std::uint64_t>(wanted));
     }
     if (coming > 0) {
-        causes.plain(cause::kPartsComing, "On the way here: " + std::to_string(coming) + of_all +
-                                              " that it names; `fastreg why` with a digest shows how far.")
-            .with("coming", static_cast<std::uint64_t>(coming));
+        causes.plain(cause::kPartsComing, "On the way here: " + std::to_string(coming) + of_all + " that it names.",
+                     "`fastreg why` with a digest shows how far: " + listed(first_coming) + ".")
+            .with("coming", static_cast<std::uint64_t>(coming))
+            .with("digests", first_coming);
     }
     if (elsewhere > 0) {
         causes.plain(cause::kPartsElsewhere, "Not here, and fetched from other members when asked for: " +

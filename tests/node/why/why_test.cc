@@ -177,6 +177,11 @@ TEST_CASE("a blob on its way, and peers that are not asked: only what concerns i
     Causes late;
     why_blob({}, blob, late);
     CHECK(late.all()[0].text.ends_with("Who reads it waits for chunk 1, asked of node1 3 s ago."));
+    blob.download->awaited = transfer::AwaitedChunk{2, {}, {}, false};
+    blob.download->last_chunk = blob.now - 2s;
+    Causes unasked;
+    why_blob({}, blob, unasked);
+    CHECK(unasked.all()[0].text.ends_with("It waits for chunk 2, which no member is asked for now."));
     blob.download.reset();
     blob.finishing = true;
     blob.quarantines.clear();
