@@ -12,11 +12,11 @@
 #include "transfer/actions.h"
 #include "transfer/local_blobs.h"
 #include "transfer/options.h"
-#include "transfer/unanswered.h"
 #include "transfer/patience.h"
 #include "transfer/peer.h"
 #include "transfer/send_window.h"
 #include "transfer/standstill.h"
+#include "transfer/unanswered.h"
 
 namespace fastreg::transfer {
 

@@ -99,7 +99,7 @@ void Download::on_busy(Instant now, const NodeId& from, const wire::Busy& messag
     if (offers) {
         peer.on_refusal(now);
     } else if (request->extra) {
-        context_.standstill.on_refused();
+        context_.standstill.on_second_copy_refused();
     }
     pacing_.on_busy();
     context_.standstill.on_refusal_after(now - request->sent);

@@ -3,6 +3,7 @@
 
 #include "transfer/download.h"
 #include "transfer/fetcher_choice.h"
+#include "transfer/first_source_choice.h"
 
 namespace fastreg::transfer {
 namespace {
@@ -114,19 +115,14 @@ bool Download::ask_fetcher(Instant now, Outbox& out) {
 
 bool Download::ask_first_source(Instant now, Outbox& out) {
     if (!context_.standstill.may_ask_source() || std::ranges::any_of(requests_.all(), &Request::stalled)) return false;
-    const Peer* best = nullptr;  // by turns: anybody can say that it is one
+    const FirstSourceChoice choice{now, picker_, trust_.usable_end()};
+    const Peer* best = nullptr;
     for (const auto& [node, source] : swarm_.all()) {
         if (!source.offering || source.far || !is_stalled(now, node)) continue;
-        const Peer& peer = context_.peer(node);
-        if (peer.was_silent(now) || peer.quarantined(now)) continue;
-        if (best == nullptr || peer.refused_at() < best->refused_at()) best = &peer;
+        if (choice.prefers(context_.peer(node), best)) best = &context_.peer(node);
     }
     if (best == nullptr || (!requests_.all().empty() && sources() > 0)) return false;
-    // Offers begin at the front, and what is on its way to another node is refused.
-    const ChunkMap& has = swarm_.find(best->id())->has;
-    const ChunkIndex end = trust_.usable_end();
-    auto chunk = picker_.rarest(has, {end / 2, end}, context_.rng);
-    if (!chunk) chunk = picker_.rarest(has, {0, end}, context_.rng);
+    const auto chunk = choice.chunk_of(swarm_.find(best->id())->has, context_.rng);
     if (!chunk || requests_.asked(best->id(), *chunk)) return false;
     ask(now, best->id(), *chunk, false, false, out);
     context_.standstill.on_source_asked();

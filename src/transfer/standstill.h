@@ -19,8 +19,8 @@ class Standstill {
     }
     void on_second_copy(Instant now) { asked_ = now; }
     void on_fetcher_asked(Instant now) { fetcher_asked_ = now; }
-    /// It was turned away: the next peer may be asked at once.
-    void on_refused() { asked_ = {}; }
+    /// The next peer may be asked at once.
+    void on_second_copy_refused() { asked_ = {}; }
     /// Of any request.
     void on_refusal_after(Duration took) { refusal_ = took; }
     void on_source_asked() { ++source_asks_; }

@@ -10,6 +10,7 @@ test('transfer', executable(
   'download_test.cc',
   'fetcher_choice_test.cc',
   'first_copies_test.cc',
+  'first_source_choice_test.cc',
   'growing_chain_test.cc',
   'keepers_test.cc',
   'many_blobs_test.cc',
