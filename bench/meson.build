@@ -9,5 +9,6 @@ executable('tls', 'tls.cc', dependencies: tls_dep, implicit_include_directories:
 executable('rdma_bare', 'rdma_bare.cc', dependencies: [ibverbs, rdmacm], implicit_include_directories: false)
 executable('sim', 'sim.cc', 'sim_world.cc', dependencies: gossip_dep, implicit_include_directories: false,
            include_directories: include_directories('..'))
-executable('spread', 'spread.cc', '../tests/transfer/swarm_sim.cc', dependencies: transfer_dep,
+executable('spread', 'spread.cc', '../tests/transfer/swarm_sim.cc', '../tests/transfer/swarm_sim_links.cc',
+           '../tests/transfer/swarm_sim_results.cc', dependencies: transfer_dep,
            implicit_include_directories: false, include_directories: include_directories('..'))

@@ -29,6 +29,8 @@ test('transfer', executable(
   'standstill_test.cc',
   'swarm_fault_test.cc',
   'swarm_sim.cc',
+  'swarm_sim_links.cc',
+  'swarm_sim_results.cc',
   'swarm_test.cc',
   'swarm_zones_test.cc',
   'unanswered_test.cc',

@@ -1,78 +1,20 @@
-// The nodes of the swarm, and the network that moves their chunks quantum by quantum.
+// The nodes of the swarm: their cores, stores and directory.
 #include "swarm_sim.h"
 
 #include <algorithm>
 #include <utility>
 
-#include "transport/tcp/window_turns.h"
+#include "swarm_sim_state.h"
 
 namespace fastreg::transfer {
 namespace {
 constexpr Duration kRevokeTakes = 5ms;  // a store gives the chunks of a refuted chain up
-constexpr unsigned kQuanta = 16;
-constexpr unsigned kQuantaOfWindow = 2;  // of the least chunk
 constexpr unsigned kWindow = 4;  // quanta, and what fills the way there and back: TCP opens its window so far
 constexpr ChunkIndex kPassingWindow = 16;
 constexpr std::size_t kNearMembersTold = 200;  // who is unknown is near, too: that halves the memory of 10,000
 constexpr std::size_t kWholeForSure = 8;       // of the 50 in a look-up, as directory/mesh.cc has it
 constexpr std::size_t kSampled = 512;          // downloaders that an owner keeps, as directory/ledger.cc has it
-constexpr std::uint64_t kFrameHead = 16;   // bytes
-constexpr std::uint64_t kPacketHead = 66;  // Ethernet, IP, TCP with time stamps
-constexpr std::uint64_t kAcknowledged = 17'896;  // bytes: two packets on an MTU of 9,000
 }  // namespace
-
-struct SwarmSim::Flow {
-    std::size_t from = 0;
-    std::size_t to = 0;
-    RequestId request = 0;
-    ChunkIndex chunk = 0;
-    ChunkIndex version = 0;  // of its bytes, as for link()
-    std::uint64_t length = 0;
-    unsigned written = 0;  // to the socket
-    unsigned sent = 0;
-    unsigned received = 0;
-    unsigned under_way = 0;
-    bool cancelled = false;
-    bool in_turns = false;
-    Instant overdue{};  // its next window; the first one is at once
-};
-
-struct SwarmSim::Node : LocalBlobs {
-    explicit Node(const SwarmSim& s) : sim(s) {}
-    std::optional<std::uint64_t> complete_size(const Digest&) const override {
-        if (complete) return sim.grid_.blob_size();
-        return {};
-    }
-
-    const SwarmSim& sim;
-    std::unique_ptr<Transfer> core;
-    Outbox out;
-    Fault fault;
-    bool complete = false;
-    bool dead = false;
-    bool killed = false;
-    std::vector<bool> linked;  // by node: a message has gone one way or the other
-    bool reads = false;
-    bool passes = false;  // its disk is full
-    std::uint64_t read_from = 0;
-    std::uint64_t read_to = UINT64_MAX;
-    Instant started;
-    Instant moved = Instant::never();  // a piece of a chunk came
-    Instant timer = Instant::never();
-    ChunkMap have;
-    std::map<ChunkIndex, ChunkIndex> forged;  // of these, with their version
-    std::shared_ptr<Flow> kept;               // of the last trial that held
-    std::vector<std::shared_ptr<Flow>> flows;
-    std::size_t turn = 0;
-    bool uplink_busy = false;
-    std::uint64_t quanta = 0;  // sent
-    Duration uplink_owed{};    // for messages that passed while chunks were on their way
-    Instant downlink_free{};
-    Instant processor_free{};
-    std::map<RequestId, FetchChunk> fetches;
-    std::set<NodeId> let_down_by;
-    Outcome result;
-};
 
 SwarmSim::SwarmSim(SimOptions options)
     : options_(options), grid_(std::uint64_t{options.chunks} * kChunkSizeMin), rng_(options.seed),
@@ -333,60 +275,6 @@ void SwarmSim::sample(std::size_t n) {
     if (const auto place = rng_.below(askers_); place < kSampled) first[static_cast<std::ptrdiff_t>(place)] = n;
 }
 
-std::size_t SwarmSim::zone_of(std::size_t node) const {
-    return node / std::max<std::size_t>(options_.rack, 1) % options_.zones;
-}
-
-Instant SwarmSim::carry(std::size_t from, std::size_t to, Duration quantum) {
-    if (zone_of(from) == zone_of(to)) return now_ + round_trip(from, to) / 2;
-    if (zone_of(to) != 0) ++quanta_crossed_;
-    Instant& free = zone_link_free_[zone_of(from)];
-    free = std::max(free, now_) + std::chrono::duration_cast<Duration>(quantum / options_.zone_link);
-    return free + round_trip(from, to) / 2;
-}
-
-Duration SwarmSim::round_trip(std::size_t a, std::size_t b) const {
-    if (zone_of(a) != zone_of(b)) return options_.rtt_between_zones;
-    return options_.rack > 0 && a / options_.rack == b / options_.rack ? options_.rtt_in_rack : options_.rtt;
-}
-
-void SwarmSim::take_room(std::size_t from, std::size_t to, std::uint64_t bytes) {
-    const double chunks = static_cast<double>(bytes) / static_cast<double>(options_.chunk_bytes);
-    const double seconds = chunks / options_.chunks * seconds_of(options_.blob_time);
-    const auto time = Duration(static_cast<std::int64_t>(seconds * 1e9));
-    if (nodes_[from]->uplink_busy) nodes_[from]->uplink_owed += time;  // else there is room enough
-    Instant& free = nodes_[to]->downlink_free;
-    if (free > now_) free = free + time;
-}
-
-void SwarmSim::say(std::size_t from, std::size_t to, wire::TransferMessage message) {
-    ++messages_;
-    if (nodes_[to]->killed && !nodes_[to]->linked[from]) break_link(from, to);
-    nodes_[to]->linked[from] = nodes_[from]->linked[to] = true;
-    if (std::holds_alternative<wire::Busy>(message)) ++busy_;
-    if (std::holds_alternative<wire::Interest>(message)) ++dials_;
-    if (options_.messages_have_size) {
-        take_room(from, to, wire::to_frame(message).body.size() + kFrameHead + kPacketHead);
-        take_room(to, from, kPacketHead);  // its acknowledgement
-    }
-    // Everything crosses the wire as bytes now and then, so that both sides of the codec are used.
-    if (messages_ % 64 == 0) FR_ASSERT(wire::decode_transfer(wire::to_frame(message)).has_value());
-    const auto said = std::make_shared<wire::TransferMessage>(std::move(message));
-    const auto hear = [this, from, to, said] {
-        Node& peer = *nodes_[to];
-        if (peer.dead || nodes_[from]->dead) return;
-        peer.core->on_message(now_, id(from), *said, peer.out);
-        drain(to);
-    };
-    const Instant arrives = now_ + round_trip(from, to) / 2;
-    if (options_.message_time.count() == 0) return at(arrives, hear);
-    at(arrives, [this, to, hear] {
-        Instant& free = nodes_[to]->processor_free;
-        free = std::max(free, now_) + options_.message_time;
-        at(free, hear);
-    });
-}
-
 void SwarmSim::handle(std::size_t n, Action& action) {
     Node& node = *nodes_[n];
     if (node.dead) return;
@@ -456,125 +344,6 @@ void SwarmSim::handle(std::size_t n, Action& action) {
     }
 }
 
-void SwarmSim::start_flow(std::size_t from, const ServeChunk& serve) {
-    Node& node = *nodes_[from];
-    if (node.fault.silent || node.fault.trickles || (node.fault.withholds_last && grid_.is_last(serve.chunk))) {
-        nodes_[index_of(serve.to)]->let_down_by.insert(id(from));
-        if (node.fault.trickles) trickle(index_of(serve.to), from, serve.request);
-        return;
-    }
-    auto flow = std::make_shared<Flow>();
-    flow->from = from;
-    flow->to = index_of(serve.to);
-    flow->request = serve.request;
-    flow->chunk = serve.chunk;
-    const auto forged = node.forged.find(serve.chunk);
-    flow->version = forged != node.forged.end() ? forged->second : forged_to(node);
-    flow->length = serve.length;
-    flow->in_turns = options_.window_turns && serve.window != 0;
-    const std::size_t to = flow->to;
-    node.flows.push_back(std::move(flow));
-    fill_socket(from, to);
-    pump_uplink(from);
-}
-
-void SwarmSim::fill_socket(std::size_t n, std::size_t to) {
-    std::uint64_t held = 0;
-    for (const auto& flow : nodes_[n]->flows) {
-        if (flow->to == to) held += (flow->written - flow->sent) * flow->length / kQuanta;
-    }
-    for (const auto& flow : nodes_[n]->flows) {
-        if (flow->to != to) continue;
-        for (; flow->written < kQuanta && held < options_.socket_buffer; held += flow->length / kQuanta) {
-            if (++flow->written < kQuanta) continue;
-            at(now_, [this, n, flow] {
-                if (flow->cancelled) return;
-                Node& me = *nodes_[n];
-                me.core->on_served(now_, id(flow->to), flow->request, true, me.out);
-                drain(n);
-            });
-        }
-    }
-}
-
-void SwarmSim::trickle(std::size_t to, std::size_t from, RequestId request) {
-    at(now_ + 300ms, [this, to, from, request] {
-        Node& node = *nodes_[to];
-        if (node.dead || !node.fetches.contains(request)) return;
-        node.core->on_bytes(now_, id(from), request, 1);
-        drain(to);
-        trickle(to, from, request);
-    });
-}
-
-bool SwarmSim::first_of_its_socket(const Node& node, const Flow& flow) {
-    const auto first = std::ranges::find_if(node.flows, [&](const auto& f) { return f->to == flow.to; });
-    return first->get() == &flow;
-}
-
-bool SwarmSim::may_send(const Node& node, const Flow& flow) const {
-    return flow.under_way < window_ && (options_.socket_buffer == 0 || first_of_its_socket(node, flow));
-}
-
-/// As transport/tcp/window_turns.h, but without the lead of the oldest of all.
-bool SwarmSim::has_turn(const Node& node, const Flow& flow) const {
-    if (!flow.in_turns || now_ >= flow.overdue) return true;
-    std::size_t older = 0;
-    for (const auto& other : node.flows) {
-        if (other.get() == &flow) break;
-        if (other->in_turns && may_send(node, *other)) ++older;
-    }
-    return older < transport::tcp::WindowTurns::kAtOnce;
-}
-
-void SwarmSim::pump_uplink(std::size_t n) {
-    Node& node = *nodes_[n];
-    std::erase_if(node.flows, [](const auto& flow) { return flow->cancelled || flow->sent == kQuanta; });
-    if (node.uplink_busy || node.dead || node.flows.empty()) return;
-    std::shared_ptr<Flow> next;
-    for (std::size_t i = 0; i < node.flows.size() && !next; ++i) {
-        const auto& flow = node.flows[(node.turn + i) % node.flows.size()];
-        if (may_send(node, *flow) && has_turn(node, *flow)) {
-            next = flow;
-            node.turn = (node.turn + i + 1) % node.flows.size();
-        }
-    }
-    if (!next) return;
-    node.uplink_busy = true;
-    const double share = seconds_of(options_.blob_time) / options_.chunks / kQuanta;
-    const auto quantum = Duration(static_cast<std::int64_t>(share * 1e9));
-    const auto upload = Duration(static_cast<std::int64_t>(share * 1e9 / node.fault.uplink)) +
-                        std::exchange(node.uplink_owed, {});
-    ++next->sent;
-    if (next->sent % kQuantaOfWindow == 0) next->overdue = now_ + transport::tcp::WindowTurns::kWaitMax;
-    ++node.quanta;
-    ++next->under_way;
-    at(now_ + upload, [this, n, next, quantum] {
-        Node& me = *nodes_[n];
-        me.uplink_busy = false;
-        if (options_.socket_buffer > 0) fill_socket(n, next->to);
-        if (options_.socket_buffer == 0 && next->sent == kQuanta && !next->cancelled) {
-            me.core->on_served(now_, id(next->to), next->request, true, me.out);
-            drain(n);
-        }
-        at(carry(n, next->to, quantum), [this, n, next, quantum] {
-            Node& to = *nodes_[next->to];
-            to.downlink_free = std::max(to.downlink_free, now_) + quantum;
-            at(to.downlink_free, [this, n, next] {
-                on_quantum(next->to, next);
-                if (options_.messages_have_size) {
-                    take_room(next->to, n, options_.chunk_bytes / kQuanta * kPacketHead / kAcknowledged);
-                }
-                at(now_ + round_trip(n, next->to) / 2, [this, n, next] {
-                    --next->under_way;
-                    pump_uplink(n);
-                });
-            });
-        });
-        pump_uplink(n);
-    });
-}
-
 bool SwarmSim::holds(const Flow& flow, const FetchChunk& fetch) {
     const Fault& fault = nodes_[flow.from]->fault;
     if (fault.bad_chunks && rng_.chance(fault.bad_share)) return false;
@@ -617,59 +386,6 @@ void SwarmSim::land(std::size_t to, std::shared_ptr<Flow> flow, const FetchChunk
         ++node.result.deceived;
     }
     drain(to);
-}
-
-ChunkIndex SwarmSim::spread() const {
-    ChunkMap all(grid_.count());
-    for (std::size_t n = 1; n < nodes_.size(); ++n) {
-        if (nodes_[n]->dead || nodes_[n]->fault.forged_chain) continue;
-        for (ChunkIndex i = 0; i < grid_.count(); ++i) {
-            if (nodes_[n]->have.has(i)) all.set(i);
-        }
-    }
-    return all.set_count();
-}
-
-std::set<NodeId> SwarmSim::withholders() const {
-    std::set<NodeId> found;
-    for (const auto& node : nodes_) {
-        if (!node->dead) found.insert(node->let_down_by.begin(), node->let_down_by.end());
-    }
-    return found;
-}
-
-std::set<NodeId> SwarmSim::called_silent() const {
-    std::set<NodeId> found;
-    for (const auto& node : nodes_) {
-        for (const PeerTotals& peer : node->core->peers(now_)) {
-            if (!node->dead && peer.silent_until > now_) found.insert(peer.node);
-        }
-    }
-    return found;
-}
-
-SwarmSim::Ratios SwarmSim::ratios() const {
-    Ratios ratios;
-    std::vector<double> times;
-    double bytes = 0;
-    for (std::size_t n = 1; n < nodes_.size(); ++n) {
-        const Node& node = *nodes_[n];
-        if (node.started == Instant{} || node.dead || node.fault.forged_chain) continue;
-        if (!node.result.completed) {
-            ++ratios.unfinished;
-            continue;
-        }
-        bytes += static_cast<double>(node.result.bytes);
-        times.push_back(seconds_of(node.result.took) / seconds_of(options_.blob_time));
-    }
-    if (times.empty()) return ratios;
-    std::ranges::sort(times);
-    ratios.p50 = times[times.size() / 2];
-    ratios.p99 = times[(times.size() * 99) / 100];
-    ratios.max = times.back();
-    const double needed = static_cast<double>(grid_.blob_size()) * static_cast<double>(times.size());
-    ratios.duplicates = bytes / needed - 1;
-    return ratios;
 }
 
 }  // namespace fastreg::transfer
