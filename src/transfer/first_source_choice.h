@@ -12,7 +12,7 @@ namespace fastreg::transfer {
 /// Of one download, at one moment.
 struct FirstSourceChoice {
     Instant now;
-    ChunkPicker& picker;
+    const ChunkPicker& picker;
     ChunkIndex usable_end = 0;  // links are known up to there
 
     /// It may be asked, and before `best`, which may be null. By turns: anybody can say that it is a first source.
