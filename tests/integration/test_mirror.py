@@ -461,6 +461,17 @@ def test_a_range_comes_before_the_rest():
         check(upstream.bytes <= len(layer) * 1.01, f"{upstream.bytes} bytes came for {len(layer)}")
 
 
+def test_ranges_keep_the_download_limit():
+    """Who read a cold layer from its end had all of it at the registry's speed."""
+    with mirrored(1, "--download-limit", "6MB") as (mesh, upstream):
+        layer, path = cold_layer(mesh[1], upstream)
+        begin, step = time.monotonic(), 1_000_000
+        for end in range(len(layer), 0, -step):
+            check(mesh[1].get(path, Range=f"bytes={end - step}-{end - 1}").body == layer[end - step:end], f"up to {end}")
+        took = time.monotonic() - begin
+        check(took > 3, f"it took {took:.1f} s; at the limit it is four")
+
+
 def test_a_range_that_the_fetcher_has_passed_comes_from_it():
     """The registry was asked for it a second time, by each node that came late."""
     with mirrored(2) as (mesh, upstream):

@@ -11,8 +11,11 @@ namespace {
 constexpr std::size_t kRangesMax = 8;  // whole in memory
 constexpr std::size_t kRangesWaitingMax = 256;
 constexpr Duration kRangeAgain = 100ms;  // while another node fetches one of the same blob
+/// Of download-limit. The rest of the blob keeps that used up, and a range is to come before it.
+constexpr Duration kOwedMax = 500ms;
 
 Pacer* pacer_of(Origin& origin) { return origin.has_share() ? origin.pacer() : nullptr; }
+Pacer* pacer_of(const Core& core) { return core.options().transfer_options.receiving.get(); }
 
 }  // namespace
 
@@ -44,6 +47,8 @@ void RangesFirst::ask(const Shared& wish) {
         if (std::ranges::any_of(holders, is_whole)) return leave("a member has it");
         const Pacer* const pacer = pacer_of(*wish->place.origin);
         if (pacer != nullptr && !pacer->allows(core_.now())) return leave("the limit of this registry is used up");
+        const Pacer* const all = pacer_of(core_);
+        if (all != nullptr && !all->allows(core_.now() + kOwedMax)) return leave("download-limit is used up");
         const ChunkGrid grid(wish->blob_size);
         const directory::Terms terms{.scope = wish->place.scope(),
                                      .first = grid.index_at(wish->part.first),
@@ -59,7 +64,9 @@ void RangesFirst::ask(const Shared& wish) {
 
 void RangesFirst::fetch(const Shared& wish, const directory::Terms& lease) {
     wish->place.origin->range(wish->place, wish->digest, wish->part, [=, this](Result<Bytes> bytes) {
-        if (Pacer* const pacer = pacer_of(*wish->place.origin); pacer && bytes) pacer->pay(core_.now(), bytes->size());
+        for (Pacer* const pacer : {pacer_of(*wish->place.origin), pacer_of(core_)}) {
+            if (pacer != nullptr && bytes) pacer->pay(core_.now(), bytes->size());
+        }
         core_.give_back_lease(wish->digest, {}, lease);
         end(wish, std::move(bytes));
     });
