@@ -522,15 +522,13 @@ def test_the_only_node_that_has_it_cannot_be_reached():
 
 
 def test_the_only_node_that_has_it_is_slow():
-    """Its registry gave a hundred times as much: it is asked as well. When it refuses, the slow one goes on."""
+    """Its registry is asked as well, also by a node that has never fetched there. When it refuses, the slow one goes on."""
     with mirrored(3, "--replicas", "1", own=("--upload-limit", "1MiB")) as (mesh, upstream):
         layers = {"asked": os.urandom(60_000_000), "refuses": os.urandom(20_000_000)}
         for name, layer in layers.items():
             upstream.push_manifest(f"library/{name}", "v1", [layer])
             pull(mesh[1], f"library/{name}", "v1")
             equal(mesh[2].get(f"/v2/library/{name}/manifests/v1", Accept="*/*").status, 200, "the manifest")
-        upstream.push_manifest("library/other", "v1", [os.urandom(20_000_000)])
-        pull(mesh[2], "library/other", "v1")  # how fast the registry is
         upstream.forget()
         for name, layer in layers.items():
             upstream.away = 404 if name == "refuses" else 0

@@ -7,6 +7,7 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "node/downloads/first_hand_pull.h"
+#include "node/downloads/slow_members.h"
 
 namespace fastreg::node {
 namespace {
@@ -339,7 +340,7 @@ std::optional<double> FirstHand::speed_of(const Digest& digest) {
     const Origin::Place* const place = places_->find(digest);
     if (place == nullptr) return std::nullopt;
     const double* const speed = speeds_.find(place->site);
-    return speed == nullptr ? 0 : *speed;
+    return speed == nullptr ? kRegistrySpeedGuess : *speed;
 }
 
 OutsideFetch* FirstHand::fetch_of(const Turn& turn) const {
