@@ -19,9 +19,12 @@ class Stalls:
         self._moved, self._behind_since, self._ended = {}, {}, set()
 
     def resume(self, now, received):
-        """After a time in which nobody was looked at."""
+        """After a time in which nobody was looked at. Who got nothing meanwhile still stands."""
+        for node in received.keys() & self._moved.keys() - self._ended:
+            if received[node] - self._received[node] >= MOVES:
+                self._on_move(self._looked, node)
+                self._moved[node] = now
         self._received = dict(received)
-        self._moved = dict.fromkeys(self._moved, now)
 
     def look(self, now, received, given, over, lacks):
         """`given`: by node and blob, the true bytes that its client has. `over`: the nodes whose clients have ended.

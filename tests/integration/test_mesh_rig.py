@@ -123,6 +123,15 @@ def test_a_stall_is_told_apart_from_the_part_of_it_in_which_another_node_was_ahe
     equal(seen.behind, {"a": 0, "b": 2}, "while the other was ahead")
 
 
+def test_a_stall_goes_on_through_the_moment_of_the_fault():
+    """Every node's clock began anew there."""
+    seen, given = stalls.Stalls(0, {"a": 0, "b": 0}), dict.fromkeys("ab", {"blob": 0})
+    seen.look(1, dict.fromkeys("ab", stalls.CHUNK), given, set(), lambda node: False)
+    seen.resume(4, {"a": stalls.CHUNK, "b": 2 * stalls.CHUNK})
+    seen.look(5, dict.fromkeys("ab", 3 * stalls.CHUNK), given, set(), lambda node: False)
+    equal(seen.longest, {"a": 4, "b": 1}, "stalls")
+
+
 def test_a_node_is_behind_one_that_has_a_chunk_behind_a_gap():
     seen = stalls.Stalls(0, {"a": 0, "b": 0})
     for now, chunks in ((1, 1), (2, 1), (3, 1), (4, 2)):
