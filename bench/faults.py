@@ -10,6 +10,7 @@ import time
 import urllib.parse
 
 import partials
+import readers
 import rig
 import stalls
 
@@ -190,10 +191,21 @@ class Cut(Fault):
 
 
 class Slow(Fault):
-    """One node has a hundredth of its uplink from then on, and is not waited for."""
+    """One node has a hundredth of its uplink from then on, and its time is not counted."""
 
     def chosen(self):
         return {1 + self.mesh.count // 2}
+
+    def prepare(self, work):
+        self.work = work
+
+    def judge(self):
+        """It lives: it has to get the right bytes, too, while it is still slow."""
+        super().judge()
+        clients = [readers.Reader(self.mesh.hosts[number], self.work[number - 1], 0) for number in self.lost]
+        readers.read_all(clients)
+        if errors := [client.error for client in clients if client.error]:
+            raise RuntimeError(f"the slow node: {errors[0]}")
 
     def strike(self):
         for number in self.lost:
