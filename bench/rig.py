@@ -224,13 +224,13 @@ class Rig:
         if not os.access(FASTREG, os.X_OK):
             raise SystemExit("no build/release/fastreg: run tools/build first, or set FASTREG")
         install_packages()
-        self.processes, self.namespaces = [], []
+        self.processes, self.namespaces, self.handlers = [], [], {}
         self.root = tempfile.mkdtemp(prefix=f"fastreg-bench-{os.getpid()}-")
         self.fast = tempfile.mkdtemp(prefix=f"fastreg-bench-{os.getpid()}-", dir="/dev/shm")  # bodies
 
     def __enter__(self):
-        for sig in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
-            signal.signal(sig, lambda number, _: sys.exit(128 + number))
+        self.handlers = {sig: signal.signal(sig, lambda number, _: sys.exit(128 + number))
+                         for sig in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)}
         try:
             _remove_what_killed_runs_left()
         except BaseException:
@@ -239,7 +239,7 @@ class Rig:
         return self
 
     def __exit__(self, *_):
-        for sig in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
+        for sig in self.handlers:
             signal.signal(sig, signal.SIG_IGN)
         for process in self.processes:
             if process.poll() is None:
@@ -254,6 +254,8 @@ class Rig:
             _remove_namespace(name)
         _remove_folder(self.root)
         _remove_folder(self.fast)
+        for sig, handler in self.handlers.items():
+            signal.signal(sig, handler)
 
     def path(self, *parts):
         return os.path.join(self.root, *parts)
