@@ -467,7 +467,8 @@ def test_ranges_keep_the_download_limit():
         layer, path = cold_layer(mesh[1], upstream)
         begin, step = time.monotonic(), 1_000_000
         for end in range(len(layer), 0, -step):
-            check(mesh[1].get(path, Range=f"bytes={end - step}-{end - 1}").body == layer[end - step:end], f"up to {end}")
+            part = mesh[1].get(path, Range=f"bytes={end - step}-{end - 1}")
+            check(part.body == layer[end - step:end], f"up to {end}")
         took = time.monotonic() - begin
         check(took > 3, f"it took {took:.1f} s; at the limit it is four")
 
@@ -522,7 +523,7 @@ def test_the_only_node_that_has_it_cannot_be_reached():
 
 
 def test_the_only_node_that_has_it_is_slow():
-    """Its registry is asked as well, also by a node that has never fetched there. When it refuses, the slow one goes on."""
+    """Its registry is asked as well, also by a node that never was there. When it refuses, the slow one goes on."""
     with mirrored(3, "--replicas", "1", own=("--upload-limit", "1MiB")) as (mesh, upstream):
         layers = {"asked": os.urandom(60_000_000), "refuses": os.urandom(20_000_000)}
         for name, layer in layers.items():

@@ -163,12 +163,14 @@ def test_a_registry_that_is_away_for_a_moment_does_not_fail_it():
     """One 503 for a manifest ended a node's whole pull."""
     with mirrored(1) as (mesh, upstream):
         digest, text = upstream.push_manifest("library/app", "amd64", [os.urandom(90_000)])
-        child = {"mediaType": MANIFEST, "digest": digest, "size": len(text), "platform": {"os": "linux", "architecture": "amd64"}}
+        child = {"mediaType": MANIFEST, "digest": digest, "size": len(text),
+                 "platform": {"os": "linux", "architecture": "amd64"}}
         index = json.dumps({"schemaVersion": 2, "mediaType": INDEX, "manifests": [child]}).encode()
-        equal(upstream.request("PUT", "/v2/library/app/manifests/v1", index, {"Content-Type": INDEX}).status, 201, "the index")
+        pushed = upstream.request("PUT", "/v2/library/app/manifests/v1", index, {"Content-Type": INDEX})
+        equal(pushed.status, 201, "the index")
         upstream.stumble = lambda path: 503 if digest in path else None
-        command = subprocess.Popen([FASTREG, "pull", "library/app:v1", "--platform", "all", "--data-dir", mesh[1].data_dir],
-                                   stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        command = subprocess.Popen([FASTREG, "pull", "library/app:v1", "--platform", "all", "--data-dir",
+                                    mesh[1].data_dir], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         try:
             first = command.stderr.readline()
             del upstream.stumble
