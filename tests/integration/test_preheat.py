@@ -159,26 +159,28 @@ def test_an_image_of_another_registry_is_fetched_once_for_all():
             upstream.close()
 
 
-def test_a_registry_that_is_away_for_a_moment_does_not_fail_it():
-    """One 503 for a manifest ended a node's whole pull."""
-    with mirrored(1) as (mesh, upstream):
-        digest, text = upstream.push_manifest("library/app", "amd64", [os.urandom(90_000)])
-        child = {"mediaType": MANIFEST, "digest": digest, "size": len(text),
-                 "platform": {"os": "linux", "architecture": "amd64"}}
-        index = json.dumps({"schemaVersion": 2, "mediaType": INDEX, "manifests": [child]}).encode()
-        pushed = upstream.request("PUT", "/v2/library/app/manifests/v1", index, {"Content-Type": INDEX})
-        equal(pushed.status, 201, "the index")
-        upstream.stumble = lambda path: 503 if digest in path else None
-        command = subprocess.Popen([FASTREG, "pull", "library/app:v1", "--platform", "all", "--data-dir",
-                                    mesh[1].data_dir], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+def test_owners_that_stand_still_for_a_moment_do_not_fail_it():
+    """One 503 for the next layer ended a node's whole pull."""
+    with Mesh(5, "--replicas", "1", "--download-limit", "2MiB") as mesh:
+        causes = json.loads(mesh[1].cli("why", "team/app:v1", "--json", code=None).stdout)
+        named = next(cause["owners"] for cause in causes if "owners" in cause)
+        owners = [node for node in mesh.nodes if f"node{node.number}" in named]
+        holder, puller = (node for node in mesh.nodes if node not in owners)
+        parts = parts_of(*holder.push_manifest("team/app", "v1", [os.urandom(1_000_000) for _ in range(12)]))
+        command = subprocess.Popen([FASTREG, "pull", "team/app:v1", "--data-dir", puller.data_dir],
+                                   stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         try:
+            until(lambda: puller.status()["bytes"]["in"]["peer"]["tcp"] > 500_000, "layers come")
+            for owner in owners[:2]:
+                owner.process.send_signal(signal.SIGSTOP)
             first = command.stderr.readline()
-            del upstream.stumble
+            for owner in owners:
+                owner.process.send_signal(signal.SIGCONT)
             said = command.communicate(timeout=60)
         finally:
             command.kill()
-        check("tries again" in first and digest in first, f"{first} {said}")
-        equal((command.returncode, nodes_with(mesh, parts_of(digest, text))), (0, [1]), f"in the end: {said}")
+        check("tries again" in first and "owners must answer" in first, f"{first} {said}")
+        check(command.returncode == 0 and puller.number in nodes_with(mesh, parts), f"in the end: {said}")
 
 
 def test_a_node_that_does_not_answer_holds_up_nobody():
@@ -226,8 +228,8 @@ def test_ctrl_c_ends_it_everywhere_and_it_goes_on_from_there():
         until(lambda: min(came()) > before + 2_000_000, "each of them pulls again")
 
         def why(subject, code):
-            causes = json.loads(mesh[2].cli("why", subject, "--json", code=None).stdout)["causes"]
-            return next(cause for cause in causes if cause["code"] == code)
+            causes = json.loads(mesh[2].cli("why", subject, "--json", code=None).stdout)
+            return next(cause for cause in causes if cause["cause"] == code)
         check(digest_of(layer) in why("team/app:v1", "parts_coming")["do"], "`why` names the layer")
         check("awaited_chunk" in why(digest_of(layer), "downloading"), "and the chunk")
         equal(mesh[1].json("pull", "--stop", str(number))["state"], "stopped", "one that nobody waits for")
