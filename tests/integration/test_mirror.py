@@ -463,14 +463,15 @@ def test_a_range_comes_before_the_rest():
 
 def test_ranges_keep_the_download_limit():
     """Who read a cold layer from its end had all of it at the registry's speed."""
-    with mirrored(1, "--download-limit", "6MB") as (mesh, upstream):
+    with mirrored(1, "--download-limit", "2MB") as (mesh, upstream):
         layer, path = cold_layer(mesh[1], upstream)
-        begin, step = time.monotonic(), 1_000_000
-        for end in range(len(layer), 0, -step):
+        begin, step = time.monotonic(), 2_000_000
+        for end in range(len(layer), len(layer) - 4 * step, -step):
             part = mesh[1].get(path, Range=f"bytes={end - step}-{end - 1}")
             check(part.body == layer[end - step:end], f"up to {end}")
+            check(f"bytes {end - step}-{end - 1}/{len(layer)}" in upstream.parts, f"before the rest: {upstream.parts}")
         took = time.monotonic() - begin
-        check(took > 3, f"it took {took:.1f} s; at the limit it is four")
+        check(took > 2, f"it took {took:.1f} s; the last may begin after 2.5")
 
 
 def test_a_range_that_the_fetcher_has_passed_comes_from_it():

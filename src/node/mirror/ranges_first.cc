@@ -10,7 +10,7 @@ namespace {
 
 constexpr std::size_t kRangesMax = 8;  // whole in memory
 constexpr std::size_t kRangesWaitingMax = 256;
-constexpr Duration kRangeAgain = 100ms;  // while another node fetches one of the same blob
+constexpr Duration kRangeAgain = 100ms;  // while another node fetches one of the same blob, or too much is owed
 /// Of download-limit. The rest of the blob keeps that used up, and a range is to come before it.
 constexpr Duration kOwedMax = 500ms;
 
@@ -48,7 +48,9 @@ void RangesFirst::ask(const Shared& wish) {
         const Pacer* const pacer = pacer_of(*wish->place.origin);
         if (pacer != nullptr && !pacer->allows(core_.now())) return leave("the limit of this registry is used up");
         const Pacer* const all = pacer_of(core_);
-        if (all != nullptr && !all->allows(core_.now() + kOwedMax)) return leave("download-limit is used up");
+        if (all != nullptr && !all->allows(core_.now() + kOwedMax)) {
+            return core_.later(kRangeAgain, [=, this] { ask(wish); });
+        }
         const ChunkGrid grid(wish->blob_size);
         const directory::Terms terms{.scope = wish->place.scope(),
                                      .first = grid.index_at(wish->part.first),
