@@ -81,6 +81,7 @@ void ImagePull::on_manifest(const Part& part, const ServiceAnswer& said) {
     const auto* answer = std::get_if<r::Answer>(&said.what);
     if (answer == nullptr || answer->head.status != 200) return on_refusal(part, said);
     --open_;
+    if (part.tries > 0) why_.clear();
     const Digest& digest = part.digest;
     const auto manifest = r::parse_manifest(as_bytes(answer->body), answer->head.headers.get("Content-Type"));
     if (!manifest) return fail(digest, manifest.error().message);
@@ -104,6 +105,7 @@ void ImagePull::ask_blob(const Part& part) {
     service_.handle(get, own_client(), [self = shared_from_this(), part](const ServiceAnswer& said) {
         const auto* answer = std::get_if<r::Answer>(&said.what);
         if (answer != nullptr && answer->head.status != 200) return self->on_refusal(part, said);
+        if (part.tries > 0 && self->running()) self->why_.clear();
         self->fetch({part.digest, part.size});
     });
 }

@@ -73,9 +73,9 @@ void why_how_far(const BlobFacts& blob, Causes& causes) {
     const Told sources = who_said(blob, {Said::answers, Said::busy});
     if (!sources.names.empty()) text += " Asked of " + listed(sources.names) + ".";
     Cause& told = causes.plain(cause::kDownloading, text + late_chunk(blob));
-    if (pull.awaited) {
-        told.with("awaited_chunk", static_cast<std::uint64_t>(pull.awaited->chunk))
-            .with("asked_ms", static_cast<std::uint64_t>(millis_of(pull.awaited->asked)));
+    if (pull.awaited) told.with("awaited_chunk", static_cast<std::uint64_t>(pull.awaited->chunk));
+    if (pull.awaited && !pull.awaited->asked_of.empty()) {
+        told.with("asked_ms", static_cast<std::uint64_t>(millis_of(pull.awaited->asked)));
     }
     told.with("have", pull.have)
         .with("chunks", pull.chunks)
