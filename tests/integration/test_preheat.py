@@ -99,6 +99,11 @@ def test_one_platform_of_an_image_for_many():
         equal([3 in nodes_with(mesh, kept[p]) for p in kept], [False, True, False], "the one that was meant")
         said = mesh[3].cli("pull", "team/app:v1", "--platform", "plan9/mips", code=4).stderr
         check("windows/amd64" in said, f"what there is: {said}")
+        inner = {"mediaType": INDEX, "digest": digest_of(text), "size": len(text)}
+        outer = json.dumps({"schemaVersion": 2, "mediaType": INDEX, "manifests": [inner]}).encode()
+        equal(mesh[1].request("PUT", "/v2/team/app/manifests/outer", outer, {"Content-Type": INDEX}).status, 201, "PUT")
+        mesh[3].cli("pull", "team/app:outer", "--platform", "plan9/mips", code=4)  # it ended well, without a layer
+        mesh[3].cli("pull", "team/app:outer", "--platform", "linux/arm64")
         equal(mesh[3].json("pull", "team/app:v1", "--platform", "all")["blobs"], 1 + 3 * 2 + 1, "all of it")
         equal(len(nodes_with(mesh, [d for parts in kept.values() for d in parts])), 3, "everywhere")
 

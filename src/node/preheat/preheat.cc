@@ -117,7 +117,7 @@ struct Preheat::Question {
     std::optional<Digest> digest;  // of the first manifest
     std::vector<Digest> manifests;
     std::set<std::string> platforms;  // that were left out
-    std::size_t children = 0;         // that were not
+    std::size_t children = 0;         // images that were not
     std::size_t open = 0;
     std::optional<Error> failed;
 };
@@ -151,7 +151,9 @@ void Preheat::read(const std::shared_ptr<Question>& question, const r::Reference
             const auto manifest =
                 r::parse_manifest(as_bytes(answer->body), answer->head.headers.get("Content-Type"));
             if (!manifest) q.failed = Error{Errc::corrupt, 0, manifest.error().message};
-            const bool single = manifest && depth == 0 && manifest->kind == r::ManifestKind::image;
+            const bool image = manifest && manifest->kind == r::ManifestKind::image;
+            const bool single = image && depth == 0;
+            if (image && !single) ++q.children;
             if (single && !q.any_platform && !manifest->blobs.empty()) read_platform(question, manifest->blobs.front());
             for (const auto& child : manifest ? manifest->manifests : std::vector<r::Descriptor>{}) {
                 const bool wanted = q.order.platform == "all" || r::is_for(child.platform, q.order.platform);
@@ -162,7 +164,6 @@ void Preheat::read(const std::shared_ptr<Question>& question, const r::Reference
                                      "the image has more than " + std::to_string(wire::kPullManifestsMax) +
                                          " manifests, or indexes in indexes; name one by its digest"};
                 } else {
-                    ++q.children;
                     read(question, child.digest, depth + 1);
                 }
             }
