@@ -236,10 +236,11 @@ void print_blob(const Json& blob, const Console& console) {
 /// Asks and prints; with --watch again each second, until a signal or for so many times.
 Exit ask_and_print(const Invocation& invocation, const AdminClient& node, const std::string& path,
                    const Console& console, const Pace& pace, void (*print)(const Json&, const Console&)) {
+    bool was_missing = false;
     for (std::uint64_t round = 1;; ++round) {
         const Answer answer = ask(node, "GET", path);
         if (answer.exit == Exit::not_found && invocation.watch && round != invocation.times) {
-            if (round == 1) console.complain(answer.complaint + "; waiting for it");
+            if (!was_missing) console.complain(answer.complaint + "; waiting for it");
         } else if (!answer.ok()) {
             return refuse(answer, console);
         } else if (invocation.json) {
@@ -250,6 +251,7 @@ Exit ask_and_print(const Invocation& invocation, const AdminClient& node, const 
             if (invocation.watch && !console.terminal && round > 1) console.out << '\n';
             print(answer.json, console);
         }
+        was_missing = !answer.ok();
         console.out.flush();
         if (!invocation.watch || round == invocation.times || !console.out) return Exit::done;
         pause_for(pace.watch);

@@ -151,6 +151,14 @@ TEST_CASE("blob --watch waits for a blob that nobody has yet") {
     CHECK(parsed(watched)["size"] == 7);
 }
 
+TEST_CASE("blob --watch says when the blob has gone") {
+    const std::string none = json_reply(404, R"({"error":{"code":"not_found","message":"nobody has it"}})");
+    const std::string here = json_reply(200, R"({"size":7})");
+    const FakeNode fake(Script{{"GET /v1/blobs/" + kDigest, {here, none, none, here}}});
+    const Ran watched = run_cli({"blob", kDigest, "--watch", "--times", "4", "--json", "--data-dir", fake.data_dir()});
+    CHECK(watched.err == "fastreg: nobody has it; waiting for it\n");
+}
+
 TEST_CASE("blobs follows every page, and stops at the limit") {
     const std::string other = "sha256:" + std::string(64, 'f');
     const json one = {{"digest", kDigest}, {"size", 1024}, {"complete", true}, {"bytes", 1024}, {"home", true}};
