@@ -10,7 +10,6 @@ import time
 import urllib.parse
 
 import partials
-import readers
 import rig
 import stalls
 
@@ -26,10 +25,12 @@ class NoEffect(RuntimeError):
 class Fault:
     """Passed to Swarm.pull_everywhere as `fault`; strikes `after` seconds from the start of it."""
 
+    lost_must_finish = False  # with the right bytes, however late
+
     def __init__(self, mesh, nodes, after):
         self.mesh, self.after = mesh, after
         self.nodes = dict(enumerate(nodes, len(mesh.hosts) - len(nodes)))  # by the number of their host
-        self.lost = self.chosen()  # whose clients are not waited for
+        self.lost = self.chosen()  # whose times are not counted
         self.stalls, self.retried = None, 0
 
     def chosen(self):
@@ -193,19 +194,10 @@ class Cut(Fault):
 class Slow(Fault):
     """One node has a hundredth of its uplink from then on, and its time is not counted."""
 
+    lost_must_finish = True
+
     def chosen(self):
         return {1 + self.mesh.count // 2}
-
-    def prepare(self, work):
-        self.work = work
-
-    def judge(self):
-        """It lives: it has to get the right bytes, too, while it is still slow."""
-        super().judge()
-        clients = [readers.Reader(self.mesh.hosts[number], self.work[number - 1], 0) for number in self.lost]
-        readers.read_all(clients)
-        if errors := [client.error for client in clients if client.error]:
-            raise RuntimeError(f"the slow node: {errors[0]}")
 
     def strike(self):
         for number in self.lost:

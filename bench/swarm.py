@@ -155,16 +155,19 @@ class Swarm:
         clients = [readers.Reader(self.hosts[i + 1], blobs, i * stagger, retries) for i, blobs in enumerate(work)]
         busy = processors()
         reading = in_background(lambda: readers.read_all(clients))
-        for number in fault.watch(clients) if fault else ():
-            clients[number - 1].given_up = True
+        lost = fault.watch(clients) if fault else ()
+        for number in lost:
+            clients[number - 1].given_up = not fault.lost_must_finish
         if links:
             links.watch(reading.is_alive)
+        if not fault:
+            reading.join()
+        busy = processors(busy)  # not of the wait for a lost one
         reading.join()
-        busy = processors(busy)
         for number, client in enumerate(clients, 1):
             if client.error and not client.given_up:
                 raise RuntimeError(f"host {number}: {client.error}")
-        return [None if client.given_up else (client.begin, client.end) for client in clients], busy
+        return [None if number in lost else (one.begin, one.end) for number, one in enumerate(clients, 1)], busy
 
     def body(self, number, i):
         return os.path.join(self.rig.fast, f"body{number}-{i}")
