@@ -10,6 +10,7 @@
 #include "base/node_set.h"
 #include "base/random.h"
 #include "transfer/actions.h"
+#include "transfer/jam.h"
 #include "transfer/local_blobs.h"
 #include "transfer/options.h"
 #include "transfer/patience.h"
@@ -38,6 +39,7 @@ struct Context {
     Instant any_chunk_stored_at{};
     Patience patience{};
     Standstill standstill{};
+    Jam jam{};
     Unanswered unanswered{};
     SendWindow send_window{};
 

@@ -148,6 +148,8 @@ class Download {
 
     // download_sources.cc
     void dial(Instant now, Outbox& out);
+    [[nodiscard]] bool is_jammed(Instant now) const;
+    void dial_in_jam(Instant now, Outbox& out);
     void on_dialled(const NodeId& node, bool as_newcomer, Outbox& out);
     void make_place_for(Instant now, const NodeId& newcomer, Outbox& out);
     void on_no_place(Instant now, const NodeId& at, const wire::Busy& message, Outbox& out);
@@ -397,7 +399,7 @@ class Download {
     Instant alive_checked_;
     bool source_in_sight_ = false;  // at that check
     Instant tried_again_{};  // for a client that came while there was no source
-    Instant not_given_up_before_{};  // while a whole copy that is in demand is waited for
+    Instant not_given_up_before_{};  // while a whole copy that is in demand is waited for, or the end of a jam
     Instant wake_ = Instant::never();
     Instant next_lookup_ = Instant::never();
     Duration lookup_wait_;

@@ -59,7 +59,8 @@ DownloadView Download::explain(Instant now) const {
     view.landed = requests_.landed_count();
     view.asked = requests_.all().size() - view.landed;
     view.without_source = now > alive_at_ && !has_source(now) ? now - alive_at_ : Duration{};
-    view.patience = context_.options.no_source_timeout;
+    view.jammed = is_jammed(now);
+    view.patience = std::max<Duration>(context_.options.no_source_timeout, not_given_up_before_ - alive_at_);
     for (const auto& [id, reader] : readers_) {
         if (!size_ || reader.offset >= std::min(reader.end, *size_)) continue;
         const ChunkIndex next = grid_.index_at(reader.offset);

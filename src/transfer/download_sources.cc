@@ -64,7 +64,21 @@ void Download::try_again(Instant now, Outbox& out) {
     dial(now, out);
 }
 
+bool Download::is_jammed(Instant now) const {
+    return context_.jam.holds_up(now, now - alive_at_, context_.standstill.stood(now));
+}
+
+void Download::dial_in_jam(Instant now, Outbox& out) {
+    not_given_up_before_ = std::max(not_given_up_before_, now + Jam::kRecovery);
+    if (!context_.jam.may_dial(now, context_.downloads, context_.rng)) return;
+    if (const auto node = swarm_.dial_any(now, context_)) {
+        context_.jam.on_dialled(now);
+        on_dialled(*node, false, out);
+    }
+}
+
 void Download::dial(Instant now, Outbox& out) {
+    if (is_jammed(now)) return dial_in_jam(now, out);
     std::vector<NodeId> nodes = swarm_.dial(now, context_, behind_gateways_);
     if (!source_in_sight_ && now >= alive_at_ + kDialWholeCopyAfter) {
         if (const auto node = swarm_.dial_whole_copy(now, context_)) nodes.push_back(*node);

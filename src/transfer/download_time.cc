@@ -58,7 +58,7 @@ void Download::tick(Instant now, Outbox& out) {
         const Duration patience = context_.options.no_source_timeout;
         if (now >= std::clamp(tried_again_ + kAnswerWithin, alive_at_ + patience, alive_at_ + 2 * patience)) {
             std::string why = "downloading " + digest_.str() + ": no member that has the missing chunks answered for " +
-                              std::to_string(millis_of(context_.options.no_source_timeout) / 1000) + " s";
+                              std::to_string(millis_of(now - alive_at_) / 1000) + " s";
             if (other_size_) {
                 why += "; a member has it with " + std::to_string(*other_size_) + " bytes, and " +
                        std::to_string(*size_) + " were asked for: the manifest that names it may be wrong";

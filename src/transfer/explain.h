@@ -65,7 +65,8 @@ struct DownloadView {
     std::size_t asked = 0;                  // chunks outstanding at peers
     std::size_t landed = 0;                 // chunks whose bytes are all here, and that wait for the disk
     Duration without_source{};              // no progress and no usable source for so long
-    Duration patience{};                    // it is given up when that comes to so much
+    Duration patience{};                    // it is given up when that comes to so much, unless it is jammed then
+    bool jammed = false;                    // see jam.h
     std::optional<AwaitedChunk> awaited;
     std::map<NodeId, std::uint64_t> size_claims;  // while the size is not known
     std::vector<PeerView> peers;            // those that answer first

@@ -99,6 +99,16 @@ std::optional<NodeId> Swarm::dial_whole_copy(Instant now, Context& context) {
     return node;
 }
 
+std::optional<NodeId> Swarm::dial_any(Instant now, Context& context) {
+    std::vector<NodeId> nodes;
+    for (const auto& [node, candidate] : candidates_) {
+        if (may_dial(now, node, candidate, context)) nodes.push_back(node);
+    }
+    if (nodes.empty()) return {};
+    const NodeId node = nodes[context.rng.below(nodes.size())];
+    return dial_this(now, node, context) ? std::optional(node) : std::nullopt;
+}
+
 bool Swarm::dial_this(Instant now, const NodeId& node, const Context& context) {
     const auto candidate = candidates_.find(node);
     if (candidate == candidates_.end() || !may_dial(now, node, candidate->second, context)) return false;

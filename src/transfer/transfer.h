@@ -104,6 +104,8 @@ class Transfer {
     void on_member(Instant now, const Member& member, Outbox& out);
     /// Gossip no longer knows it: nor do its rate and its quarantine matter.
     void on_forgotten(const NodeId& id);
+    /// This node has heard that a member suspects it, or takes it for dead (jam.h).
+    void on_suspected(Instant now);
 
     // Downloads.
 

@@ -174,6 +174,11 @@ def test_the_others_finish_when_one_node_is_slow_or_its_disk_is_full():
         check(re.search(rf"{fault} \d;", said), said)
 
 
+def test_a_node_whose_words_wait_for_seconds_in_its_uplink_finishes_too():
+    """Its dials kept the queue full, and it cut its client's body."""
+    survived("slow", "--nodes", "12", "--rate", "10", "--size", "4", "--at", "0.5")
+
+
 def test_a_node_whose_disk_gives_other_bytes_is_named_and_the_others_finish():
     survived("wrong", "--nodes", "8", "--rate", "30", "--size", "16", "--at", "0.6")
 

@@ -12,6 +12,7 @@ test('transfer', executable(
   'first_copies_test.cc',
   'first_source_choice_test.cc',
   'growing_chain_test.cc',
+  'jam_test.cc',
   'keepers_test.cc',
   'many_blobs_test.cc',
   'offer_pace_test.cc',

@@ -189,6 +189,7 @@ void Core::act(gossip::Action& action) {
         log::warn("member.refuted", {{"accused_of", name_of(refuted->accused_of)},
                                      {"by", refuted->by.brief()},
                                      {"incarnation", refuted->incarnation}});
+        if (refuted->accused_of != MemberState::alive) parts_.transfer.on_suspected(parts_.now());
     } else if (const auto* conflict = std::get_if<gossip::IdentityConflict>(&action)) {
         report_conflict(*conflict);
     } else if (const auto* spent = std::get_if<gossip::EpochSpent>(&action)) {

@@ -88,11 +88,15 @@ void why_how_far(const BlobFacts& blob, Causes& causes) {
 void why_it_waits(const BlobFacts& blob, Causes& causes) {
     const transfer::DownloadView& pull = *blob.download;
     if (pull.without_source >= 1s) {
+        const std::string outlook =
+            pull.jammed ? "they have not heard this node either, so it waits longer than usual"
+                        : "at " + span_in_words(pull.patience) + " it is given up, and clients are told 503";
+        const std::string advice = pull.jammed ? "`tc -s qdisc`: look at this node's own uplink"
+                                               : "`fastreg peers`: start, or reach, the members that hold it";
         causes.problem(cause::kNoSource,
                        "No member that has a missing chunk has answered for " + span_in_words(pull.without_source) +
-                           "; at " + span_in_words(pull.patience) + " it is given up, and clients are told 503.",
-                       "`fastreg peers`: start, or reach, the members that hold it; what is here is kept for the next "
-                       "try.")
+                           "; " + outlook + ".",
+                       advice + "; what is here is kept for the next try.")
             .with("without_source_s", static_cast<std::uint64_t>(pull.without_source / 1s))
             .with("given_up_at_s", static_cast<std::uint64_t>(pull.patience / 1s));
     }

@@ -1,0 +1,39 @@
+// A node that hears that the members suspect it, and to which no chunk comes, has the fault itself: its words wait in
+// the queue of a slow uplink. To dial all holders anew keeps that queue full for good. So its downloads then dial
+// seldom, and are not given up meanwhile (docs/decisions/0053). Of all downloads together. A value.
+#pragma once
+
+#include <cstddef>
+
+#include "base/instant.h"
+#include "base/random.h"
+
+namespace fastreg::transfer {
+
+class Jam {
+  public:
+    void on_suspected(Instant now) { until_ = now + kLasts; }
+
+    /// For a download that has had no source for so long, at a node to which no byte has come for `stood`.
+    [[nodiscard]] bool holds_up(Instant now, Duration without_source, Duration stood) const {
+        return now < until_ && stood >= kAfter && without_source >= kAfter && without_source < kLongest;
+    }
+    /// For one of so many downloads. By lot: they always ask in the same order.
+    [[nodiscard]] bool may_dial(Instant now, std::size_t downloads, Rng& rng) const {
+        return now >= next_dial_ && (downloads <= 1 || rng.below(downloads) == 0);
+    }
+    void on_dialled(Instant now) { next_dial_ = now + kPause; }
+
+    static constexpr Duration kRecovery = 5s;  // that a download has to find a source when it is held up no more
+
+  private:
+    static constexpr Duration kLasts = 30s;  // behind a queue of 10 s suspicions came up to 12 s apart
+    static constexpr Duration kAfter = 1s;
+    static constexpr Duration kLongest = 100s;
+    static constexpr Duration kPause = 2s;  // a dial has failed by then
+
+    Instant until_{};
+    Instant next_dial_{};
+};
+
+}  // namespace fastreg::transfer
