@@ -340,7 +340,7 @@ std::optional<double> FirstHand::speed_of(const Digest& digest) {
     const Origin::Place* const place = places_->find(digest);
     if (place == nullptr) return std::nullopt;
     if (const double* const measured = speeds_.find(place->site)) return *measured;
-    const Pacer* const pacer = place->origin->has_share() ? place->origin->pacer() : nullptr;
+    const Pacer* const pacer = place->origin->pacer_with_share();
     double guess = kRegistrySpeedGuess;
     for (const std::uint64_t limit : {pacer == nullptr ? 0 : pacer->rate(), place->origin->mesh_limit().rate}) {
         if (limit != 0) guess = std::min(guess, static_cast<double>(limit));

@@ -106,8 +106,8 @@ class Origin {
     [[nodiscard]] virtual MeshLimit mesh_limit() const { return {}; }
     /// This node's part of that from now on, in millionths.
     virtual void set_share(Instant, std::uint64_t) {}
-    /// Without one pacer() says for how long nothing may come, which is no measure for a few bytes.
-    [[nodiscard]] virtual bool has_share() const { return true; }
+    /// pacer(), but none while this node has no share: it then says for how long nothing may come, which is no rate.
+    [[nodiscard]] virtual Pacer* pacer_with_share() { return pacer(); }
 };
 
 }  // namespace fastreg::node

@@ -14,7 +14,7 @@ constexpr Duration kRangeAgain = 100ms;  // while another node fetches one of th
 /// Of download-limit. The rest of the blob keeps that used up, and a range is to come before it.
 constexpr Duration kOwedMax = 500ms;
 
-Pacer* pacer_of(Origin& origin) { return origin.has_share() ? origin.pacer() : nullptr; }
+Pacer* pacer_of(Origin& origin) { return origin.pacer_with_share(); }
 Pacer* pacer_of(const Core& core) { return core.options().transfer_options.receiving.get(); }
 
 }  // namespace

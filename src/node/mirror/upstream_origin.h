@@ -39,7 +39,9 @@ class UpstreamOrigin final : public Origin {
     [[nodiscard]] Pacer* pacer() override { return &pacer_; }
     [[nodiscard]] MeshLimit mesh_limit() const override { return mesh_limit_; }
     void set_share(Instant now, std::uint64_t share) override;
-    [[nodiscard]] bool has_share() const override { return mesh_limit_.rate == 0 || share_ != 0; }
+    [[nodiscard]] Pacer* pacer_with_share() override {
+        return mesh_limit_.rate == 0 || share_ != 0 ? &pacer_ : nullptr;
+    }
 
   private:
     class Body;
