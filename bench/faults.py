@@ -79,6 +79,10 @@ class Fault:
                     node.metric("fastreg_peer_silent_id") in silent)
         return any(map(tells, witnesses))
 
+    def unnamed(self):
+        """The kinds of liars that lied, and that no node names."""
+        return []
+
     def judge(self):
         """Raises if the run has shown nothing, or an honest node was taken for a liar."""
         if not self.happened():
@@ -329,6 +333,7 @@ class Liar(Fault):
         """A node that finds that it was deceived cuts the bodies that it has begun with forged chunks."""
         return 1 if "forge" in self.kinds().values() else 0
 
+    @functools.cached_property
     def verdicts(self):
         """By kind, whether the others name it. Without those that had no chance to lie: the last chunk is one among hundreds."""
         liars = {number: kind for number, kind in self.kinds().items() if self.said(number, "lied")}
@@ -339,6 +344,9 @@ class Liar(Fault):
                 return {kind: number in found for number, kind in liars.items()}
             time.sleep(0.2)
 
+    def unnamed(self):
+        return [kind for kind, named in self.verdicts.items() if not named]
+
     def is_named(self, number, kind):
         if kind == "forge":
             return self.named(number)
@@ -346,9 +354,9 @@ class Liar(Fault):
         return self.told_silent(number, self.nodes.values() if kind == "withhold" else self.living())
 
     def words(self):
-        verdicts = self.verdicts()
+        verdicts = self.verdicts
         lists = {"named": [kind for kind, named in verdicts.items() if named],
-                 "NOT NAMED": [kind for kind, named in verdicts.items() if not named],
+                 "NOT NAMED": self.unnamed(),
                  "not asked": [kind for kind in self.kinds().values() if kind not in verdicts]}
         told = [f"{title}: {', '.join(kinds)}" for title, kinds in lists.items() if kinds]
         return "; ".join([super().words().rstrip(), *told]) + "  "
