@@ -8,6 +8,7 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from harness import FASTREG, MANIFEST, Mesh, check, digest_of, equal, file_of, flip, run_cases, until  # noqa: E402
+from kills import admin  # noqa: E402
 from upstream import Upstream, mirrored, once  # noqa: E402
 
 INDEX = "application/vnd.oci.image.index.v1+json"
@@ -201,6 +202,28 @@ def test_a_node_that_does_not_answer_holds_up_nobody():
         if said["nodes"]["all"] == 4:  # else it was taken for dead before the question
             equal((done.returncode, said["state"], said["nodes"]["done"]), (5, "partly", 3), "three of four")
             equal([node["name"] for node in said["failed"]], ["node4"], "who is missing")
+
+
+def test_a_node_that_dies_and_comes_back_meanwhile_gets_it_too():
+    """It stayed among the failed; and what it had was taken from the rate of the others, which fell to 0."""
+    with Mesh(2, "--replicas", "1") as mesh:
+        mesh.add("--download-limit", "8MiB")
+        mesh.add("--download-limit", "1MiB")  # it keeps the pull from ending
+        mesh.settle()
+        parts = parts_of(*mesh[1].push_manifest("team/app", "v1", [os.urandom(64_000_000)]))
+        number = mesh[1].json("pull", "team/app:v1", "--nodes", "all", "--no-wait")["id"]
+
+        def told():
+            return admin(mesh[1], f"/v1/pull?id={number}")
+        until(lambda: mesh[3].status()["bytes"]["in"]["peer"]["tcp"] > 10_000_000, "a part has come")
+        mesh[3].kill()
+        until(lambda: told()["nodes"]["failed"] == 1, "it is given up", 30)
+        for _ in range(6):
+            check(told()["bytes_per_second"] > 0, f"the others go on: {told()}")
+            time.sleep(0.5)
+        mesh.restart(mesh[3])
+        until(lambda: told()["nodes"]["failed"] == 0 and told()["nodes"]["done"] >= 3, "it is done", 30)
+        check(3 in nodes_with(mesh, parts), "and has the image")
 
 
 def test_ctrl_c_ends_it_everywhere_and_it_goes_on_from_there():

@@ -284,7 +284,7 @@ void Preheat::look(Run& run) {
     const NodeId self = core_.store().identity().node;
     if (const auto own = own_.find(run.id); own != own_.end()) run.nodes.at(self).report = own->second->report();
     for (auto& [node, state] : run.nodes) {
-        if (state.told && !state.over() && node != self) look_after(run, node, state);
+        if (state.told && (!state.over() || state.gone) && node != self) look_after(run, node, state);
     }
     count(run);
     if (!std::ranges::all_of(run.nodes, [](const auto& entry) { return entry.second.over(); })) return;
@@ -336,9 +336,19 @@ void Preheat::look_after(Run& run, const NodeId& node, NodeState& state) {
         state.report.state = wire::PullState::failed;
         state.report.text = std::move(why);
     };
-    if (member == nullptr || member->state == MemberState::left) return give_up("it left the mesh");
-    if (member->state == MemberState::dead) return give_up("it does not answer the members of the mesh any more");
+    const bool left = member == nullptr || member->state == MemberState::left;
+    const bool was_gone = std::exchange(state.gone, left || member->state == MemberState::dead);
+    if (state.gone) {
+        if (!was_gone) give_up(left ? "it left the mesh" : "it does not answer the members of the mesh any more");
+        return;
+    }
     const Instant now = core_.now();
+    if (was_gone) {
+        state.report.state = wire::PullState::running;
+        state.report.text.clear();
+        state.heard = now;
+        return order(run, node, state);
+    }
     if (now >= state.heard + kSilentMax) {
         return give_up("it does not answer; is its version older?");
     }
@@ -347,16 +357,18 @@ void Preheat::look_after(Run& run, const NodeId& node, NodeState& state) {
 
 void Preheat::count(Run& run) {
     run.bytes_here = 0;
-    for (const auto& [node, state] : run.nodes) {
+    for (auto& [node, state] : run.nodes) {
         if (state.report.state == wire::PullState::failed) continue;
-        run.bytes_here += state.report.bytes - state.report.bytes_left;
+        const std::uint64_t here = state.report.bytes - state.report.bytes_left;
+        run.bytes_here += here;
+        // Node by node: one that fails or starts anew takes nothing from the rate of the others.
+        run.bytes_came += here - std::min(here, state.bytes_counted);
+        state.bytes_counted = here;
     }
     const Duration passed = core_.now() - std::max(run.measured, run.began);
     if (passed < (run.measured == Instant{} ? kStep : kRateOver)) return;
-    if (run.measured == Instant{}) run.bytes_before = run.bytes_here;  // most of it may have been there before
-    const std::uint64_t came = run.bytes_here - std::min(run.bytes_here, run.bytes_before);
-    run.bytes_per_second = static_cast<double>(came) / seconds_of(passed);
-    run.bytes_before = run.bytes_here;
+    if (run.measured == Instant{}) run.bytes_came = 0;  // most of it may have been there before
+    run.bytes_per_second = static_cast<double>(std::exchange(run.bytes_came, 0)) / seconds_of(passed);
     run.measured = core_.now();
 }
 

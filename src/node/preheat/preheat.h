@@ -38,6 +38,8 @@ class Preheat {
         std::string name;
         wire::PullReport report;
         bool told = false;
+        bool gone = false;  // it has failed only in that it died or left: it may come back
+        std::uint64_t bytes_counted = 0;  // that it had at the last count
         Instant heard;  // or told first
         Instant asked;
         [[nodiscard]] bool over() const { return report.state != wire::PullState::running; }
@@ -51,8 +53,8 @@ class Preheat {
         Instant began, ended = Instant::never();
         bool stopped = false;
         double bytes_per_second = 0;  // of all nodes, over the last seconds
-        std::uint64_t bytes_here = 0;  // on all nodes
-        std::uint64_t bytes_before = 0;  // the same at `measured`
+        std::uint64_t bytes_here = 0;  // on all nodes that have not failed
+        std::uint64_t bytes_came = 0;  // to all nodes, since `measured`
         Instant measured;
     };
     using Begun = std::function<void(Result<std::uint64_t> id)>;
@@ -92,7 +94,7 @@ class Preheat {
     void end_if_over(std::uint64_t id);
     void tell_next(Run& run);
     void order(Run& run, const NodeId& node, NodeState& state);
-    /// Of a node that says nothing.
+    /// Of a node that says nothing, or is gone.
     void look_after(Run& run, const NodeId& node, NodeState& state);
     void count(Run& run);
 
