@@ -235,9 +235,10 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const wire::GetC
         }
         (offer.since > fresh ? request.under_way : request.stuck) = true;
     }
-    if (!request.is_served() && request.ends_stall()) {
+    const bool served = request.is_served();
+    if (!served && request.ends_stall()) {
         seed.stalls_ended.push_back(from);
-    } else if (!request.is_served()) {
+    } else if (!served) {
         return request.gets_spare_copy() ? give_spare_copy(now, seed, from, leech->second, chunk) : Asked::elsewhere;
     }
     seed.first_copies.on_given_again(chunk, keepers_);
