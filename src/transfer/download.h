@@ -150,6 +150,7 @@ class Download {
     void dial(Instant now, Outbox& out);
     [[nodiscard]] bool is_jammed(Instant now) const;
     void dial_in_jam(Instant now, Outbox& out);
+    void note_answer(const Neighbour& neighbour);
     void on_dialled(const NodeId& node, bool as_newcomer, Outbox& out);
     void make_place_for(Instant now, const NodeId& newcomer, Outbox& out);
     void on_no_place(Instant now, const NodeId& at, const wire::Busy& message, Outbox& out);

@@ -52,6 +52,7 @@ void Download::on_map(Instant now, const NodeId& from, const wire::Map& message,
     Neighbour* neighbour = swarm_.find(from);
     if (neighbour == nullptr || over_) return;
     on_others(message.others);
+    note_answer(*neighbour);
     if (neighbour->dialled && !neighbour->answered) {
         context_.peer(from).on_round_trip(now - neighbour->since);
         measure_round_trip();

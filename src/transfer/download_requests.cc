@@ -113,6 +113,7 @@ void Download::on_not_here(Instant now, const NodeId& from, const wire::NotHere&
     Neighbour* neighbour = swarm_.find(from);
     if (message.request == 0) {
         if (neighbour == nullptr) return;
+        note_answer(*neighbour);
     } else {
         const Request* request = requests_.find(from, message.request);
         if (request == nullptr) return;

@@ -70,8 +70,9 @@ bool Download::is_jammed(Instant now) const {
 
 void Download::dial_in_jam(Instant now, Outbox& out) {
     not_given_up_before_ = std::max(not_given_up_before_, now + Jam::kRecovery);
-    if (!context_.jam.may_dial(now, context_.downloads, context_.rng)) return;
-    if (const auto node = swarm_.dial_any(now, context_)) {
+    while (context_.jam.may_dial(now, context_.downloads, context_.rng)) {
+        const auto node = swarm_.dial_any(now, context_, context_.jam.named_first(context_.rng));
+        if (!node) return;
         context_.jam.on_dialled(now);
         on_dialled(*node, false, out);
     }
@@ -96,6 +97,10 @@ void Download::on_dialled(const NodeId& node, bool as_newcomer, Outbox& out) {
     if (size_ && grid_.count() == 1 && swarm_.likely_complete(node)) assume_whole(neighbour);
 }
 
+void Download::note_answer(const Neighbour& neighbour) {
+    if (neighbour.dialled && !neighbour.answered) context_.jam.on_answer();
+}
+
 void Download::make_place_for(Instant now, const NodeId& newcomer, Outbox& out) {
     if (upstream_chunks_ > 0) return;  // everybody dials a fetcher, and its neighbours have offers open
     const auto displaced = Preemption::displaced_by(newcomer, swarm_, context_);
@@ -107,6 +112,7 @@ void Download::make_place_for(Instant now, const NodeId& newcomer, Outbox& out) 
 void Download::on_no_place(Instant now, const NodeId& at, const wire::Busy& message, Outbox& out) {
     const Neighbour* neighbour = swarm_.find(at);
     if (neighbour == nullptr || !neighbour->dialled || neighbour->won_trial) return;
+    note_answer(*neighbour);
     const bool displaced = neighbour->answered && message.try_instead.size() == 1;
     if (message.whole) on_no_place_at_whole_copy(now);
     swarm_.note(at, Said::busy);

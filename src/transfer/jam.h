@@ -1,8 +1,10 @@
 // A node that hears that the members suspect it, and to which no chunk comes, has the fault itself: its words wait in
 // the queue of a slow uplink. To dial all holders anew keeps that queue full for good. So its downloads then dial
-// seldom, and are not given up meanwhile (docs/decisions/0053). Of all downloads together. A value.
+// seldom, and are not given up meanwhile (docs/decisions/0053). Answers bring the pace back, as in TCP's slow
+// start (0054). Of all downloads together. A value.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 
 #include "base/instant.h"
@@ -13,6 +15,8 @@ namespace fastreg::transfer {
 class Jam {
   public:
     void on_suspected(Instant now) { until_ = now + kLasts; }
+    /// To a dial, whatever it says.
+    void on_answer() { credit_ = std::min(credit_ + kForAnAnswer, kCreditMax); }
 
     /// For a download that has had no source for so long, at a node to which no byte has come for `stood`.
     [[nodiscard]] bool holds_up(Instant now, Duration without_source, Duration stood) const {
@@ -20,9 +24,14 @@ class Jam {
     }
     /// For one of so many downloads. By lot: they always ask in the same order.
     [[nodiscard]] bool may_dial(Instant now, std::size_t downloads, Rng& rng) const {
-        return now >= next_dial_ && (downloads <= 1 || rng.below(downloads) == 0);
+        return credit_ > 0 || (now >= next_dial_ && (downloads <= 1 || rng.below(downloads) == 0));
     }
-    void on_dialled(Instant now) { next_dial_ = now + kPause; }
+    /// Whether the next dial is too dear for a guess. Not always: those that were named may all be dead.
+    [[nodiscard]] bool named_first(Rng& rng) const { return credit_ == 0 && rng.below(kAnybodyOneIn) != 0; }
+    void on_dialled(Instant now) {
+        next_dial_ = now + kPause;
+        if (credit_ > 0) --credit_;
+    }
 
     static constexpr Duration kRecovery = 5s;  // that a download has to find a source when it is held up no more
 
@@ -31,9 +40,13 @@ class Jam {
     static constexpr Duration kAfter = 1s;
     static constexpr Duration kLongest = 100s;
     static constexpr Duration kPause = 2s;  // a dial has failed by then
+    static constexpr unsigned kForAnAnswer = 2;
+    static constexpr unsigned kCreditMax = 10;
+    static constexpr unsigned kAnybodyOneIn = 4;
 
     Instant until_{};
     Instant next_dial_{};
+    unsigned credit_ = 0;  // dials that need no pause
 };
 
 }  // namespace fastreg::transfer

@@ -99,12 +99,14 @@ std::optional<NodeId> Swarm::dial_whole_copy(Instant now, Context& context) {
     return node;
 }
 
-std::optional<NodeId> Swarm::dial_any(Instant now, Context& context) {
+std::optional<NodeId> Swarm::dial_any(Instant now, Context& context, bool named_first) {
     std::vector<NodeId> nodes;
     for (const auto& [node, candidate] : candidates_) {
         if (may_dial(now, node, candidate, context)) nodes.push_back(node);
     }
     if (nodes.empty()) return {};
+    const auto is_guess = [&](const NodeId& one) { return guessed(one); };
+    if (named_first && !std::ranges::all_of(nodes, is_guess)) std::erase_if(nodes, is_guess);
     const NodeId node = nodes[context.rng.below(nodes.size())];
     return dial_this(now, node, context) ? std::optional(node) : std::nullopt;
 }

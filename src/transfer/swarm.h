@@ -59,8 +59,8 @@ class Swarm {
     [[nodiscard]] std::vector<NodeId> dial(Instant now, Context& context, bool behind_gateways = false);
     /// One more, whatever its back-off: up to two beyond the limits, and one a second at most.
     [[nodiscard]] std::optional<NodeId> dial_whole_copy(Instant now, Context& context);
-    /// Any one candidate, as by dial_this().
-    [[nodiscard]] std::optional<NodeId> dial_any(Instant now, Context& context);
+    /// One candidate by lot, as by dial_this(); with `named_first` a guess only if there is no other.
+    [[nodiscard]] std::optional<NodeId> dial_any(Instant now, Context& context, bool named_first);
     /// That candidate, also up to two beyond the limits; false when it is not to be dialled now.
     [[nodiscard]] bool dial_this(Instant now, const NodeId& node, const Context& context);
     /// A whole copy that had no place for a neighbour, and may be asked for a chunk all the same.

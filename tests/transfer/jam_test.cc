@@ -1,6 +1,8 @@
 // A node whose own uplink is jammed. On shaped links: tests/integration/test_mesh_rig.py.
 #include "transfer/jam.h"
 
+#include <set>
+
 #include "core_rig.h"
 
 namespace fastreg::transfer {
@@ -34,6 +36,52 @@ TEST_CASE("a node that the members cannot hear dials seldom, and has its blob wh
     rig.map(static_cast<unsigned>(dials.back().first.bytes[0]), rig.grid.blob_size());
     rig.finish();
     CHECK(rig.all<Completed>().size() == 1);
+}
+
+TEST_CASE("a node whose cable is back has asked all of 64 members within a second") {
+    // It had been suspected, so it asked one of them every 2 s, however quickly they answered.
+    CoreRig rig;
+    rig.start();
+    rig.wait(5s);
+    rig.core.on_suspected(rig.now);
+    for (unsigned n = 1; n <= 64; ++n) rig.core.on_holder(rig.now, rig.digest, {node(n), false, true}, rig.out);
+    SUBCASE("nobody was named") {}
+    SUBCASE("those that are named are dead") {
+        rig.wait(100ms);
+        for (unsigned n = 65; n <= 70; ++n) rig.core.on_holder(rig.now, rig.digest, {node(n), true}, rig.out);
+    }
+    std::set<NodeId> asked;
+    for (const Instant end = rig.now + 1s; rig.now < end;) {
+        const auto dials = rig.sent<wire::Interest>();
+        rig.out.clear();
+        rig.wait(10ms);
+        for (const auto& [to, interest] : dials) {
+            if (node(64) < to) continue;
+            asked.insert(to);
+            rig.core.on_message(rig.now, to, wire::NotHere{0, rig.digest, true}, rig.out);
+        }
+    }
+    CHECK(asked.size() == 64);
+}
+
+TEST_CASE("the answers of better times pay for few dials in a jam") {
+    Jam jam;
+    Rng rng(1);
+    for (unsigned i = 0; i < 1000; ++i) jam.on_answer();
+    unsigned dials = 0;
+    for (; jam.may_dial({}, 1, rng); ++dials) jam.on_dialled({});
+    CHECK(dials == 10);
+}
+
+TEST_CASE("in a jam most dials go to holders that were named, and some to guesses") {
+    Unheard rig;
+    rig.core.on_suspected(rig.now);
+    for (unsigned n = 13; n <= 64; ++n) rig.core.on_holder(rig.now, rig.digest, {node(n), false, true}, rig.out);
+    rig.wait_under_suspicion(80s);
+    const auto dials = rig.sent<wire::Interest>();
+    const auto guesses = std::ranges::count_if(dials, [](const auto& dial) { return node(12) < dial.first; });
+    CHECK(guesses > 0);
+    CHECK(guesses < std::ssize(dials) / 2);
 }
 
 TEST_CASE("a download is given up all the same") {
