@@ -93,12 +93,12 @@ void why_it_waits(const BlobFacts& blob, Causes& causes) {
                         : "at " + span_in_words(pull.patience) + " it is given up, and clients are told 503";
         const std::string advice = pull.jammed ? "`tc -s qdisc`: look at this node's own uplink"
                                                : "`fastreg peers`: start, or reach, the members that hold it";
-        causes.problem(cause::kNoSource,
-                       "No member that has a missing chunk has answered for " + span_in_words(pull.without_source) +
-                           "; " + outlook + ".",
-                       advice + "; what is here is kept for the next try.")
-            .with("without_source_s", static_cast<std::uint64_t>(pull.without_source / 1s))
-            .with("given_up_at_s", static_cast<std::uint64_t>(pull.patience / 1s));
+        Cause& told = causes.problem(cause::kNoSource,
+                                     "No member that has a missing chunk has answered for " +
+                                         span_in_words(pull.without_source) + "; " + outlook + ".",
+                                     advice + "; what is here is kept for the next try.");
+        told.with("without_source_s", static_cast<std::uint64_t>(pull.without_source / 1s));
+        if (!pull.jammed) told.with("given_up_at_s", static_cast<std::uint64_t>(pull.patience / 1s));
     }
     if (pull.size_claims.size() >= 2) {
         std::vector<std::string> claims;

@@ -147,6 +147,22 @@ TEST_CASE("a blob that is not here: who has it, and what became of the copy") {
     CHECK(known(blob));
 }
 
+TEST_CASE("a download without a source tells when it is given up; in a jam, where to look instead") {
+    auto blob = facts();
+    blob.download = transfer::DownloadView{};
+    blob.download->without_source = 3s;
+    blob.download->patience = 10s;
+    for (const bool jammed : {false, true}) {
+        blob.download->jammed = jammed;
+        Causes causes;
+        why_blob({}, blob, causes);
+        const Cause& told = causes.all().at(1);
+        CHECK(told.text.ends_with(jammed ? "longer than usual." : "at 10 s it is given up, and clients are told 503."));
+        CHECK(told.act.starts_with(jammed ? "`tc -s qdisc`" : "`fastreg peers`"));
+        CHECK(told.facts.back().first == (jammed ? "without_source_s" : "given_up_at_s"));
+    }
+}
+
 TEST_CASE("a blob on its way, and peers that are not asked: only what concerns it is told") {
     auto blob = facts();
     blob.download = transfer::DownloadView{};
