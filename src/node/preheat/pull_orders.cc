@@ -20,8 +20,14 @@ void PullOrders::on_order(NodeId from, const wire::PullOrder& order) {
     if (known != orders_.end()) {
         wire::PullReport report = known->second.pull->report();
         report.request = order.request;
-        core_.tell(from, report);
-        return;
+        // Its failure was not heard of, though there was time: this node was cut off, and may do better now.
+        const bool anew =
+            report.state == wire::PullState::failed && known->second.ended < core_.now() - known->second.every;
+        if (!anew) {
+            core_.tell(from, report);
+            return;
+        }
+        orders_.erase(known);
     }
     const auto name = registry::parse_name(order.name);
     if (!name || !make_room()) {

@@ -29,6 +29,15 @@ struct Ordered : LoneNode {
     std::vector<wire::PullReport> order(const wire::PullOrder& order) {
         net.sent.clear();
         core.on_frame(peer(2), wire::Purpose::directory, wire::encode(order));
+        return reported();
+    }
+    /// Waits for it.
+    wire::PullReport last_report() {
+        for (int i = 0; i < 1000 && reported().back().state == wire::PullState::running; ++i) pass(100ms);
+        return reported().back();
+    }
+    /// Since the last order.
+    std::vector<wire::PullReport> reported() const {
         std::vector<wire::PullReport> reports;
         for (const auto& [to, frame] : net.sent) {
             const auto message = wire::decode_node(frame);
@@ -113,8 +122,8 @@ TEST_CASE("an order that is said again is the same pull, and one too many is ref
     const wire::PullOrder order{7, "team/app", {kImage}, 500};
     REQUIRE(node.order(order).size() == 1);
     CHECK(node.order(order).size() == 1);
+    REQUIRE(node.last_report().state == wire::PullState::failed);
     CHECK(node.order({8, "No/Name", {kImage}, 500}).at(0).state == wire::PullState::failed);
-    node.pass(30s);
     const auto ended = node.order(order);
     REQUIRE(ended.size() == 1);
     CHECK(ended[0].state == wire::PullState::failed);  // nobody has such an image
@@ -122,4 +131,15 @@ TEST_CASE("an order that is said again is the same pull, and one too many is ref
     for (RequestId n = 100; n < 100 + 2 * PullOrders::kOpenMax; ++n) {
         REQUIRE(node.order({n, "team/app", {kImage}, 500}).size() >= 1);  // those that have ended make room
     }
+}
+
+TEST_CASE("a pull that failed while its node was cut off begins anew when it is ordered again") {
+    // The node came back, told of its old failure, and stayed without the image.
+    Ordered node;
+    const wire::PullOrder order{7, "team/app", {kImage}, 500};
+    REQUIRE(node.order(order).size() == 1);
+    REQUIRE(node.last_report().state == wire::PullState::failed);
+    node.pass(5s);
+    meet(node.core, 2, 2);
+    CHECK(node.order(order).at(0).state == wire::PullState::running);
 }
