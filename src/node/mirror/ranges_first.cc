@@ -14,7 +14,6 @@ constexpr Duration kRangeAgain = 100ms;  // while another node fetches one of th
 /// Of download-limit. The rest of the blob keeps that used up, and a range is to come before it.
 constexpr Duration kOwedMax = 500ms;
 
-Pacer* pacer_of(Origin& origin) { return origin.pacer_with_share(); }
 Pacer* pacer_of(const Core& core) { return core.options().transfer_options.receiving.get(); }
 
 }  // namespace
@@ -45,7 +44,7 @@ void RangesFirst::ask(const Shared& wish) {
     core_.holders(wish->digest, [=, this](auto, const std::vector<directory::Holder>& holders) {
         const auto is_whole = [](const auto& holder) { return holder.kind != directory::HolderKind::partial; };
         if (std::ranges::any_of(holders, is_whole)) return leave("a member has it");
-        const Pacer* const pacer = pacer_of(*wish->place.origin);
+        const Pacer* const pacer = wish->place.origin->pacer_with_share();
         if (pacer != nullptr && !pacer->allows(core_.now())) return leave("the limit of this registry is used up");
         const Pacer* const all = pacer_of(core_);
         if (all != nullptr && !all->allows(core_.now() + kOwedMax)) {
@@ -66,7 +65,7 @@ void RangesFirst::ask(const Shared& wish) {
 
 void RangesFirst::fetch(const Shared& wish, const directory::Terms& lease) {
     wish->place.origin->range(wish->place, wish->digest, wish->part, [=, this](Result<Bytes> bytes) {
-        for (Pacer* const pacer : {pacer_of(*wish->place.origin), pacer_of(core_)}) {
+        for (Pacer* const pacer : {wish->place.origin->pacer_with_share(), pacer_of(core_)}) {
             if (pacer != nullptr && bytes) pacer->pay(core_.now(), bytes->size());
         }
         core_.give_back_lease(wish->digest, {}, lease);
