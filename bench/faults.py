@@ -6,6 +6,7 @@ import os
 import pathlib
 import shutil
 import signal
+import threading
 import time
 import urllib.parse
 
@@ -193,6 +194,37 @@ class Cut(Fault):
     def undo(self):
         for number in self.lost:
             rig.run("ip", "link", "set", f"p{number}", "up", ns=self.mesh.bridge)
+
+
+class Flap(Cut):
+    """The cable, for long enough that the links break and the nodes are suspected. Their clients wait."""
+
+    DOWN = 7  # seconds
+    GOES_ON = 256 * 1024  # bytes: more than queues hold
+    lost_must_finish = True
+
+    def strike(self):
+        super().strike()
+        self.back = threading.Thread(target=self.come_back, daemon=True)
+        self.back.start()
+
+    def watch(self, clients):
+        self.clients = clients
+        return super().watch(clients)
+
+    def come_back(self):
+        time.sleep(self.DOWN)
+        before = {number: self.received(number) for number in self.lost}
+        self.undo()
+        began = time.monotonic()
+        for number, had in before.items():
+            while not self.clients[number - 1].over and self.received(number) <= had + self.GOES_ON:
+                time.sleep(0.05)
+        self.went_on = time.monotonic() - began
+
+    def words(self):
+        self.back.join()
+        return f"{super().words().rstrip()}; they went on {self.went_on:.1f} s after it  "
 
 
 class Slow(Fault):
@@ -432,6 +464,7 @@ def renew(node):
 
 
 ALL = {"kill": Kill, "stop": Stop, "cut": Cut, "slow": Slow, "full": Full, "wrong": Wrong, "liars": Liars}
+TRANSIENT = {"flap": Flap}
 SINGLE_LIARS = {"mute": Mute, "trickle": Trickle, "withhold": Withhold, "forge": Forge, "fetcher-mute": MuteFetcher}
 # Where the source is a registry.
 OF_A_REGISTRY = {"fetcher": Fetcher, "fetcher-stop": StoppedFetcher, "fetcher-cut": CutFetcher}

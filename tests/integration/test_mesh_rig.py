@@ -168,6 +168,11 @@ def test_the_others_finish_when_a_quarter_is_killed_stopped_or_cut_off():
         check(f"{fault} 2;" in said, said)
 
 
+def test_nodes_whose_cable_comes_back_finish_without_their_clients_asking_again():
+    said = survived("flap", "--nodes", "8", "--rate", "30", "--size", "8")
+    check("flap 2;" in said and "they went on" in said, said)
+
+
 def test_the_others_finish_when_one_node_is_slow_or_its_disk_is_full():
     for fault, words in (("slow", ("--rate", "40", "--size", "10")), ("full", ("--rate", "200", "--size", "48"))):
         said = survived(fault, *words)
