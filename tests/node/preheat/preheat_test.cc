@@ -31,9 +31,9 @@ struct Ordered : LoneNode {
         core.on_frame(peer(2), wire::Purpose::directory, wire::encode(order));
         return reported();
     }
-    /// Waits for it.
+    /// Waits for it, 30 s at most.
     wire::PullReport last_report() {
-        for (int i = 0; i < 1000 && reported().back().state == wire::PullState::running; ++i) pass(100ms);
+        for (int i = 0; i < 300 && reported().back().state == wire::PullState::running; ++i) pass(100ms);
         return reported().back();
     }
     /// Since the last order.
