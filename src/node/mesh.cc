@@ -225,6 +225,11 @@ void Mesh::keep_links(std::vector<NodeId> members) {
     control_->keep(std::move(members));
 }
 
+void Mesh::close_older_boots(NodeId peer, BootEpoch epoch) {
+    if (control_) control_->close_older_boots(peer, epoch);
+    if (tcp_) tcp_->close_older_boots(peer, epoch);  // the link by RDMA ends with the one by TCP
+}
+
 void Mesh::on_frame(NodeId from, wire::Purpose purpose, wire::Frame frame) {
     if (core_ != nullptr) core_->on_frame(from, purpose, frame);
 }

@@ -109,7 +109,9 @@ struct ControlMesh::Impl final : ControlLinkOwner {
 
     /// What an earlier boot of the same node left behind.
     void close_older_boots(const Side& side, BootEpoch epoch) {
-        for (const auto& link : links[side]) {
+        const auto found = links.find(side);
+        if (found == links.end()) return;
+        for (const auto& link : found->second) {
             if (link->theirs().boot_epoch < epoch) {
                 link->close(wire::CloseCode::going_away, "the peer has started anew");
             }
@@ -391,6 +393,12 @@ void ControlMesh::send(NodeId to, const Endpoint& address, wire::Purpose purpose
 
 void ControlMesh::keep(std::vector<NodeId> nodes) {
     impl_->kept = std::set<NodeId>(nodes.begin(), nodes.end());
+}
+
+void ControlMesh::close_older_boots(NodeId peer, BootEpoch epoch) {
+    for (const auto purpose : {wire::Purpose::gossip, wire::Purpose::directory}) {
+        impl_->close_older_boots({peer, purpose}, epoch);
+    }
 }
 
 void ControlMesh::drop(NodeId peer, const std::string& why) {

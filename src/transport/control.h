@@ -94,6 +94,8 @@ class ControlMesh {
 
     /// Closes all links to `peer`.
     void drop(NodeId peer, const std::string& why);
+    /// Closes the links that `peer` made or accepted in a boot before `epoch`.
+    void close_older_boots(NodeId peer, BootEpoch epoch);
 
     [[nodiscard]] bool connected(NodeId peer, wire::Purpose purpose) const;
     /// Who answered when `address` was dialled, as long as a link to it is open.

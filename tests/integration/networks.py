@@ -134,6 +134,14 @@ class CutMesh(Mesh):
     def plug(self, node):
         run("ip", "link", "set", f"port{node.number}", "up")
 
+    def move(self, node, host):
+        """Its machine has another address from now on; at the old one nobody answers, not even with a refusal."""
+        space = self.spaces[node.number - 1]
+        space.run("ip", "addr", "flush", "dev", "eth0")
+        space.run("ip", "addr", "add", f"{host}/24", "dev", "eth0")
+        node.ready = {name: node.ready[name].replace(node.host, host) for name in ("http", "gossip", "transfer")}
+        node.host = host
+
 
 class CutNode(Node):
     def start(self, *flags, under=(), **options):

@@ -257,5 +257,29 @@ def test_nodes_that_stand_still_and_go_on():
         one_mesh_again(mesh, ledger, time.monotonic())
 
 
+def test_a_node_loses_power_and_comes_back_at_another_address():
+    """No connection of its earlier boot was closed. The others went on speaking into them, and their pulls failed."""
+    with CutMesh(3, "--replicas", "1") as mesh:
+        def push_and_pull(words):
+            layer = os.urandom(2000 * KIB)
+            digest = mesh[3].push_blob("moved/app", layer)
+            for node in (mesh[1], mesh[2]):
+                began = time.monotonic()
+                answer = node.get(f"/v2/moved/app/blobs/{digest}")
+                check(answer.body == layer, f"{words}: node {node.number}: {answer.status} {answer.body[:300]!r}")
+                check(time.monotonic() - began < 5 * PATIENCE, f"{words}: node {node.number} waits for no timeout")
+
+        push_and_pull("before")
+        mesh.unplug(mesh[3])
+        mesh[3].kill()
+        mesh.move(mesh[3], "10.98.0.33")
+        mesh.plug(mesh[3])
+        mesh.restart(mesh[3])
+        for node in (mesh[1], mesh[2]):
+            until(lambda n=node: "10.98.0.33" in json.dumps(n.peers()), f"node {node.number} knows the new address")
+        mesh.settle()
+        push_and_pull("afterwards")
+
+
 if __name__ == "__main__":
     run_cases(sys.modules[__name__])

@@ -342,6 +342,21 @@ TEST_CASE("a peer that starts anew replaces what its earlier boot left open") {
     CHECK(got->request == 5);
 }
 
+TEST_CASE("word of a later boot closes the links of an earlier one, and no others") {
+    uv::Loop loop;
+    Member a(loop, 1);
+    Identity reborn = identity(2);
+    reborn.epoch = 2;
+    RawPeer old(loop, a.address);
+    RawPeer fresh(loop, a.address);
+    REQUIRE(old.greet(identity(2), Purpose::directory));
+    REQUIRE(fresh.greet(reborn, Purpose::gossip));
+    REQUIRE(until(loop, [&] { return a.ups == 2; }));
+    a.mesh->close_older_boots(test::node(2), 2);
+    CHECK(old.closed_by_peer());
+    CHECK(a.mesh->connected(test::node(2), Purpose::gossip));
+}
+
 TEST_CASE("idle links close, kept ones stay, the least recently used makes room") {
     // 10,000 members must not mean 10,000 connections.
     uv::Loop loop;

@@ -266,6 +266,10 @@ void Core::forget_replaced(const Member& member) {
 void Core::member_changed(const Member& member, bool replaced) {
     const Instant now = parts_.now();
     forget_replaced(member);
+    const Member* const known = parts_.owners.find(member.id);
+    if (member.reachable() && (known == nullptr || known->boot_epoch < member.boot_epoch)) {
+        parts_.net.close_older_boots(member.id, member.boot_epoch);
+    }
     parts_.owners.on_member(now, member);
     parts_.directory.on_member(now, member, parts_.directory_out);
     parts_.repo.on_member(now, member, parts_.repo_out);

@@ -57,6 +57,8 @@ class Net {
     virtual void send_control(NodeId to, const Endpoint& address, wire::Purpose purpose,
                               wire::Frame frame) = 0;
     virtual void keep_links(std::vector<NodeId> members) = 0;
+    /// Closes the links, of any purpose, that `peer` had before this boot: after a power cut they look open.
+    virtual void close_older_boots(NodeId /*peer*/, BootEpoch) {}
 
     virtual void send_data(NodeId to, const Endpoint& address, wire::TransferMessage message) = 0;
     virtual void fetch(Fetch order) = 0;

@@ -216,7 +216,7 @@ void Shard::fail_waiting(Peer& peer, const std::string& why) {
 
 void Shard::adopt(Greeted greeted, bool dialled) {
     Peer& peer = peer_of(greeted.theirs.node_id);
-    close_older_boots(peer, greeted.theirs.boot_epoch);
+    close_older_boots(peer.id, greeted.theirs.boot_epoch);
     if (!dialled) {
         ++context_.inbound;
         const auto is_inbound = [](const auto& conn) { return !conn->dialled(); };
@@ -262,9 +262,11 @@ void Shard::adopt(Greeted greeted, bool dialled) {
     if (dialled && conn.closed()) fail_waiting(peer, "the new connection broke at once");
 }
 
-void Shard::close_older_boots(Peer& peer, BootEpoch epoch) {
+void Shard::close_older_boots(NodeId id, BootEpoch epoch) {
+    const auto found = peers_.find(id);
+    if (found == peers_.end()) return;
     std::vector<Conn*> old;
-    for (const auto& conn : peer.conns) {
+    for (const auto& conn : found->second->conns) {
         if (conn->epoch() < epoch) old.push_back(conn.get());
     }
     for (Conn* conn : old) conn->close("the peer has started anew");

@@ -74,6 +74,7 @@ class Shard final : public ConnOwner {
     void serve(ServeOrder order);
     void cancel_serve(NodeId to, RequestId request);
     void drop(NodeId peer, const std::string& why);
+    void close_older_boots(NodeId peer, BootEpoch epoch);
     /// A connection whose handshake is done; `dialled` by this node.
     void adopt(Greeted greeted, bool dialled);
     void set_advertised(Endpoint gossip);
@@ -118,7 +119,6 @@ class Shard final : public ConnOwner {
     void ensure_dial(Peer& peer);
     void dial(Peer& peer);
     void on_dialled(NodeId id, tl::expected<Greeted, GreetError> outcome);
-    static void close_older_boots(Peer& peer, BootEpoch epoch);
     void fail_waiting(Peer& peer, const std::string& why);
     void on_tick();
     void on_limit_due();

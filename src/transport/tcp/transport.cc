@@ -177,4 +177,8 @@ void TcpTransport::drop(NodeId peer, const std::string& why) {
     impl_->on_shard(peer, [peer, why](Shard& shard) { shard.drop(peer, why); });
 }
 
+void TcpTransport::close_older_boots(NodeId peer, BootEpoch epoch) {
+    impl_->on_shard(peer, [peer, epoch](Shard& shard) { shard.close_older_boots(peer, epoch); });
+}
+
 }  // namespace fastreg::transport

@@ -64,6 +64,8 @@ class TcpTransport final : public DataTransport {
     void serve(ServeOrder order) override;
     void cancel_serve(NodeId to, RequestId request) override;
     void drop(NodeId peer, const std::string& why) override;
+    /// Closes the links that `peer` made or accepted in a boot before `epoch`.
+    void close_older_boots(NodeId peer, BootEpoch epoch);
 
   private:
     struct Impl;
