@@ -101,8 +101,7 @@ Preheat::Preheat(Core& core, Service& service)
     : core_(core),
       service_(service),
       orders_(core, service),
-      // Members remember the numbers of an earlier run of this node.
-      next_(((core.store().identity().boot_epoch & 0xffffU) << 32U) + 1) {
+      next_(PullOrders::first_number(core.store().identity().boot_epoch)) {
     core.set_on_pull_message([this](NodeId from, const wire::NodeMessage& message) {
         if (const auto* order = std::get_if<wire::PullOrder>(&message)) orders_.on_order(from, *order);
         if (const auto* report = std::get_if<wire::PullReport>(&message)) on_report(from, *report);

@@ -14,7 +14,7 @@ void PullOrders::on_order(NodeId from, const wire::PullOrder& order) {
     const Key key{from, order.request};
     const auto known = orders_.find(key);
     if (order.manifests.empty()) {
-        if (known != orders_.end()) known->second.pull->stop();
+        if (known != orders_.end()) stop(key, known->second.manifests);
         return;
     }
     if (known != orders_.end()) {
@@ -41,8 +41,15 @@ void PullOrders::on_order(NodeId from, const wire::PullOrder& order) {
     const auto on_end = [this, key, here = std::weak_ptr(here_)] {
         if (!here.expired()) tell(key);
     };
-    orders_[key] = {ImagePull::start(core_, service_, *name, order.manifests, on_end), every, Instant::never()};
+    orders_[key] = {ImagePull::start(core_, service_, *name, order.manifests, on_end), order.manifests, every};
     tell(key);
+}
+
+void PullOrders::stop(const Key& key, const std::vector<Digest>& manifests) {
+    for (const auto& [other, order] : orders_) {
+        const bool forgotten = other.first == key.first && boot_of(other.second) != boot_of(key.second);
+        if (other == key || (forgotten && std::ranges::is_permutation(order.manifests, manifests))) order.pull->stop();
+    }
 }
 
 bool PullOrders::make_room() {

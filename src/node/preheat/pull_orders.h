@@ -5,6 +5,7 @@
 #include <map>
 #include <memory>
 #include <utility>
+#include <vector>
 
 #include "node/preheat/image_pull.h"
 
@@ -14,6 +15,9 @@ class PullOrders {
   public:
     static constexpr std::size_t kOpenMax = 256;
 
+    /// The orders of one boot are numbered from here: members remember those of an earlier one.
+    static constexpr RequestId first_number(BootEpoch epoch) { return ((epoch & 0xffffU) << 32U) + 1; }
+
     /// Both outlive it.
     PullOrders(Core& core, Service& service) : core_(core), service_(service) {}
 
@@ -22,11 +26,16 @@ class PullOrders {
   private:
     struct Order {
         std::shared_ptr<ImagePull> pull;
+        std::vector<Digest> manifests;
         Duration every{};
         Instant ended = Instant::never();
     };
     using Key = std::pair<NodeId, RequestId>;
 
+    static constexpr std::uint64_t boot_of(RequestId number) { return number >> 32U; }
+
+    /// With what that member ordered of the same image before it started anew, which nobody can name any more.
+    void stop(const Key& key, const std::vector<Digest>& manifests);
     [[nodiscard]] bool make_room();
     /// Reports, and again after a while until it has ended.
     void tell(const Key& key);

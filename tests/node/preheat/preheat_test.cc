@@ -143,3 +143,19 @@ TEST_CASE("a pull that failed while its node was cut off begins anew when it is 
     meet(node.core, 2, 2);
     CHECK(node.order(order).at(0).state == wire::PullState::running);
 }
+
+TEST_CASE("a stop also ends what its sender ordered of that image before it started anew") {
+    // The command was given again, and Ctrl-C said "stopped" while every node went on by the first order.
+    Ordered node;
+    const Digest another = digest_of(HashAlg::sha256, as_bytes("another image"));
+    const RequestId before = PullOrders::first_number(1), now = PullOrders::first_number(2);
+    node.order({before, "team/app", {kImage}, 500});
+    node.order({before + 1, "team/app", {another}, 500});
+    node.order({now, "team/app", {kImage}, 500});
+    node.order({now + 1, "team/app", {kImage}, 500});  // somebody else's command
+    std::vector<RequestId> stopped;
+    for (const auto& report : node.order({now, {}, {}, 0})) {
+        if (report.text == "stopped") stopped.push_back(report.request);
+    }
+    CHECK(stopped == std::vector{before, now});
+}
