@@ -20,6 +20,7 @@ struct ProgressLayout {
     std::size_t slowest;  // names
 };
 constexpr std::array<ProgressLayout, 4> kLayouts{{{24, true, 3}, {8, true, 2}, {8, false, 1}, {0, false, 1}}};
+constexpr std::size_t kAwayNamed = 3;
 
 std::string bar_of(std::uint64_t here, std::uint64_t all, std::size_t columns) {
     if (columns == 0) return {};
@@ -57,6 +58,19 @@ void show_coming(const Json& run, std::size_t& layout, const Console& console) {
     console.show_progress(line());
 }
 
+/// "left out: 2 nodes, stopped or dead (node4, node9)".
+void print_away(const Json& run, const Console& console) {
+    const std::uint64_t count = number_at(run, {"nodes", "away"});
+    const Json& away = at(run, {"away"});
+    if (count == 0 || !away.is_array()) return;
+    std::string names;
+    for (std::size_t i = 0; i < std::min(away.size(), kAwayNamed); ++i) {
+        names += (i == 0 ? "" : ", ") + text_at(away[i], {"name"});
+    }
+    if (count > kAwayNamed) names += ", ...";
+    console.out << "left out: " << counted(count, "node") << ", stopped or dead (" << names << ")\n";
+}
+
 Exit print_pulled(const Invocation& invocation, const Json& run, const Console& console) {
     const std::string state = text_at(run, {"state"});
     const Exit exit = state == "done" || state == "running" ? Exit::done : Exit::partly;
@@ -76,6 +90,7 @@ Exit print_pulled(const Invocation& invocation, const Json& run, const Console& 
                 << human_bytes(number_at(run, {"size"})) << " in " << counted(number_at(run, {"blobs"}), "blob")
                 << ", on " << grouped(number_at(run, {"nodes", "done"})) << " of " << counted(all, "node")
                 << fmt::format(", after {:.1f} s", took.is_number() ? took.get<double>() : 0.0) << '\n';
+    print_away(run, console);
     if (state == "stopped") {
         console.complain("stopped; what has arrived stays, and the same pull goes on from there");
         return exit;

@@ -226,6 +226,25 @@ def test_a_node_that_dies_and_comes_back_meanwhile_gets_it_too():
         check(3 in nodes_with(mesh, parts), "and has the image")
 
 
+def test_a_node_that_is_being_restarted_is_named_or_taken_in():
+    """In a rolling restart one always is. The command said "on 3 of 3 nodes", and no word of the fourth."""
+    with Mesh(3, "--replicas", "1") as mesh:
+        mesh.add("--download-limit", "1MiB")  # it keeps the second pull from ending
+        mesh.settle()
+        mesh[1].push_manifest("team/app", "small", [os.urandom(1000)])
+        parts = parts_of(*mesh[1].push_manifest("team/app", "large", [os.urandom(32_000_000)]))
+        mesh[3].stop()
+        mesh.settle(3)
+        shown = mesh[1].cli("pull", "team/app:small", "--nodes", "all").stdout
+        check("left out: 1 node, stopped or dead (node3)" in shown, shown)
+        began = mesh[1].json("pull", "team/app:large", "--nodes", "all", "--no-wait")
+        equal([node["name"] for node in began["away"]], ["node3"], "who is away")
+        mesh.restart(mesh[3])
+        until(lambda: 3 in nodes_with(mesh, parts), "it has the image", 30)
+        counts = admin(mesh[1], f"/v1/pull?id={began['id']}")["nodes"]
+        equal((counts["all"], counts["away"]), (4, 0), "it counts as one of all")
+
+
 def test_ctrl_c_ends_it_everywhere_and_it_goes_on_from_there():
     """Who mistook the tag wants the wires back; who did not wants nothing sent twice."""
     with Mesh(0) as mesh:

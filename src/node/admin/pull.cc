@@ -10,10 +10,20 @@ namespace fastreg::node {
 namespace {
 
 constexpr std::size_t kFailedTold = 100;
+constexpr std::size_t kAwayTold = 100;
 constexpr std::size_t kSlowestTold = 5;
 
-Json named(const NodeId& id, const Preheat::NodeState& state) {
-    return {{"node_id", id.str()}, {"name", state.name}};
+Json named(const NodeId& id, const std::string& name) {
+    return {{"node_id", id.str()}, {"name", name}};
+}
+
+Json away_of(const Preheat::Run& run) {
+    Json away = Json::array();
+    for (const auto& [id, name] : run.away) {
+        if (away.size() == kAwayTold) break;
+        away.push_back(named(id, name));
+    }
+    return away;
 }
 
 std::string_view state_of(const Preheat::Run& run, std::size_t failed) {
@@ -35,7 +45,7 @@ Json as_json(const Preheat::Run& run, Instant now) {
             ++done;
         } else if (state.report.state == wire::PullState::failed) {
             if (++failed > kFailedTold) continue;
-            failures.push_back(named(id, state));
+            failures.push_back(named(id, state.name));
             failures.back()["why"] = state.report.text;
         } else if (state.told) {
             slow.emplace_back(state.report.bytes == 0 ? UINT64_MAX : state.report.bytes_left, &entry);
@@ -49,7 +59,7 @@ Json as_json(const Preheat::Run& run, Instant now) {
     Json slowest = Json::array();
     for (std::size_t i = 0; i < count; ++i) {
         const auto& [id, state] = *slow[i].second;
-        slowest.push_back(named(id, state));
+        slowest.push_back(named(id, state.name));
         slowest.back()["bytes"] = state.report.bytes;
         slowest.back()["bytes_left"] = state.report.bytes_left;
         if (!state.report.text.empty()) slowest.back()["why"] = state.report.text;
@@ -67,7 +77,8 @@ Json as_json(const Preheat::Run& run, Instant now) {
               {"done", done},
               {"failed", failed},
               {"running", slow.size()},
-              {"waiting", waiting}}},
+              {"waiting", waiting},
+              {"away", run.away.size()}}},
             {"blobs", blobs},
             {"size", size},
             {"bytes", all},
@@ -76,6 +87,7 @@ Json as_json(const Preheat::Run& run, Instant now) {
             {"left_s", known ? Json(static_cast<double>(left) / run.bytes_per_second) : Json()},
             {"took_s", seconds_of((running ? now : run.ended) - run.began)},
             {"slowest", std::move(slowest)},
+            {"away", away_of(run)},
             {"failed", std::move(failures)}};
 }
 

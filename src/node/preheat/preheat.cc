@@ -52,6 +52,14 @@ Result<std::size_t> read_count(std::string_view wanted) {
                                             "' names no nodes; write all, a number, or zone:NAME");
 }
 
+/// Why a member is waited for no longer, until it is back; empty for one that is.
+std::string_view absence_of(const Member* member, bool long_silent) {
+    if (member == nullptr || member->state == MemberState::left) return "it left the mesh";
+    if (member->state == MemberState::dead) return "it does not answer the members of the mesh any more";
+    if (member->state == MemberState::stopping && long_silent) return "it was stopped, and has not started again";
+    return {};
+}
+
 }  // namespace
 
 Status check_platform(std::string_view wanted) {
@@ -95,6 +103,16 @@ Result<std::vector<NodeId>> choose_nodes(std::string_view wanted, const Digest& 
     for (const Member* member : chosen) ids.push_back(member->id);
     std::ranges::sort(ids);
     return ids;
+}
+
+std::map<NodeId, std::string> nodes_away(std::string_view wanted, const std::vector<Member>& members) {
+    std::map<NodeId, std::string> away;
+    for (const Member& member : members) {
+        const bool meant = wanted == "all" || wanted == std::string(kZoneWord) + member.zone;
+        const bool down = member.state == MemberState::stopping || member.state == MemberState::dead;
+        if (meant && down) away.emplace(member.id, member.name);
+    }
+    return away;
 }
 
 Preheat::Preheat(Core& core, Service& service)
@@ -222,7 +240,8 @@ void Preheat::begin(Question& question) {
                                                joined(question.platforms)});
     }
     const Member self = *core_.gossip().find(core_.store().identity().node);
-    const auto nodes = choose_nodes(question.order.nodes, *question.digest, self, core_.gossip().members());
+    const std::vector<Member> members = core_.gossip().members();
+    const auto nodes = choose_nodes(question.order.nodes, *question.digest, self, members);
     if (!nodes) return refuse(nodes.error());
     if (!make_room()) {
         return refuse({Errc::busy, 0, "this node is bringing " + std::to_string(kRunsMax) +
@@ -234,6 +253,7 @@ void Preheat::begin(Question& question) {
     run.digest = *question.digest;
     run.manifests = question.manifests;
     run.began = core_.now();
+    run.away = nodes_away(question.order.nodes, members);
     for (const NodeId& id : *nodes) {
         const Member* member = core_.gossip().find(id);
         run.nodes[id].name = member != nullptr ? member->name : id.brief();
@@ -279,6 +299,7 @@ void Preheat::end_if_over(std::uint64_t id) {
 }
 
 void Preheat::look(Run& run) {
+    take_in_returned(run);
     tell_next(run);
     const NodeId self = core_.store().identity().node;
     if (const auto own = own_.find(run.id); own != own_.end()) run.nodes.at(self).report = own->second->report();
@@ -296,6 +317,15 @@ void Preheat::look(Run& run) {
                                   {"nodes", run.nodes.size()},
                                   {"failed", failed},
                                   {"ms", millis_of(run.ended - run.began)}});
+}
+
+void Preheat::take_in_returned(Run& run) {
+    std::erase_if(run.away, [&](const auto& entry) {
+        const Member* member = core_.gossip().find(entry.first);
+        if (member == nullptr || member->state != MemberState::alive) return false;
+        run.nodes[member->id].name = member->name;
+        return true;
+    });
 }
 
 void Preheat::tell_next(Run& run) {
@@ -335,22 +365,21 @@ void Preheat::look_after(Run& run, const NodeId& node, NodeState& state) {
         state.report.state = wire::PullState::failed;
         state.report.text = std::move(why);
     };
-    const bool left = member == nullptr || member->state == MemberState::left;
-    const bool was_gone = std::exchange(state.gone, left || member->state == MemberState::dead);
+    const Instant now = core_.now();
+    const bool silent = now >= state.heard + kSilentMax;
+    const std::string_view absence = absence_of(member, silent);
+    const bool was_gone = std::exchange(state.gone, !absence.empty());
     if (state.gone) {
-        if (!was_gone) give_up(left ? "it left the mesh" : "it does not answer the members of the mesh any more");
+        if (!was_gone) give_up(std::string(absence));
         return;
     }
-    const Instant now = core_.now();
     if (was_gone) {
         state.report.state = wire::PullState::running;
         state.report.text.clear();
         state.heard = now;
         return order(run, node, state);
     }
-    if (now >= state.heard + kSilentMax) {
-        return give_up("it does not answer; is its version older?");
-    }
+    if (silent) return give_up("it does not answer; is its version older?");
     if (now >= std::max(state.heard, state.asked) + kAskAgain) order(run, node, state);
 }
 

@@ -22,6 +22,9 @@ namespace fastreg::node {
 [[nodiscard]] Result<std::vector<NodeId>> choose_nodes(std::string_view wanted, const Digest& image, const Member& self,
                                                        const std::vector<Member>& others);
 
+/// Those of "all", or of the zone, that choose_nodes leaves out since they are stopped or dead; with their names.
+[[nodiscard]] std::map<NodeId, std::string> nodes_away(std::string_view wanted, const std::vector<Member>& members);
+
 struct PreheatOrder {
     registry::Name name;
     registry::Reference reference;
@@ -38,7 +41,7 @@ class Preheat {
         std::string name;
         wire::PullReport report;
         bool told = false;
-        bool gone = false;  // it has failed only in that it died or left: it may come back
+        bool gone = false;  // it has failed only in that it died, stopped or left: it may come back
         std::uint64_t bytes_counted = 0;  // that it had at the last count
         Instant heard;  // or told first
         Instant asked;
@@ -50,6 +53,7 @@ class Preheat {
         Digest digest;     // what the reference names
         std::vector<Digest> manifests;
         std::map<NodeId, NodeState> nodes;
+        std::map<NodeId, std::string> away;  // see nodes_away; who is back before the end becomes one of `nodes`
         Instant began, ended = Instant::never();
         bool stopped = false;
         double bytes_per_second = 0;  // of all nodes, over the last seconds
@@ -92,6 +96,7 @@ class Preheat {
     void look(Run& run);
     /// The last one may have ended: who waits is told at once.
     void end_if_over(std::uint64_t id);
+    void take_in_returned(Run& run);
     void tell_next(Run& run);
     void order(Run& run, const NodeId& node, NodeState& state);
     /// Of a node that says nothing, or is gone.

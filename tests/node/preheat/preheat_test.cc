@@ -83,6 +83,18 @@ TEST_CASE("a node that is suspected at that moment is one of all, and of its zon
     CHECK(std::ranges::count(chosen("3"), others[3].id) == 0);
 }
 
+TEST_CASE("who is meant, and left out for being down, is known by name") {
+    auto all = members(5);
+    all[1].state = MemberState::stopping;
+    all[2].state = MemberState::dead;
+    all[3].state = MemberState::left;
+    using Names = std::map<NodeId, std::string>;
+    CHECK(nodes_away("all", all) == Names{{peer(2), "peer2"}, {peer(3), "peer3"}});
+    CHECK(nodes_away("zone:odd", all) == Names{{peer(3), "peer3"}});
+    CHECK(nodes_away("2", all).empty());
+    CHECK(nodes_away("", all).empty());
+}
+
 TEST_CASE("words that mean nothing are refused before anybody is asked for the image") {
     // "no such image" behind a misspelt --nodes sends people to look for the image.
     Ordered node;
