@@ -120,7 +120,7 @@ void FirstHand::on_lease(const directory::LeaseSaid& said) {
 
 bool FirstHand::still_follows(const Digest& digest, const Pull& pull) {
     const Instant moved = std::clamp(sibling_came(digest), pull.moved, pull.moved + kTrustOther);
-    return !pull.terms.holds && pull.fetcher.known() && outage_of_fetcher(pull) == nullptr &&
+    return !pull.terms.holds && pull.fetcher.known() && outage_of(pull.fetcher) == nullptr &&
            parts_.now() < moved + kTrustOverGrant;
 }
 
@@ -186,17 +186,13 @@ void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseS
     const bool lies = parts_.transfer.convicted(now, said.fetcher);
     // It was accused and keeps its lease: so it does not hang, and yet gives nothing.
     const bool mute = pull.terms.stalled && said.fetcher == pull.fetcher && !limited && follows_mute(digest, pull);
-    const bool unreachable = said.fetcher == pull.fetcher && follows_unreachable(pull);
-    if (((lies || mute) && pull.apart < kApartMost) || (pull.apart == 0 && (in_vain || unreachable))) {
+    if (((lies || mute) && pull.apart < kApartMost) || (pull.apart == 0 && (in_vain || unreachable(said.fetcher)))) {
         pull.go_apart();
         return ask_lease(digest, pull);
     }
     if (in_vain || lies) return lead(digest, pull);
     pull.granted = false;
-    if (std::exchange(pull.fetcher, said.fetcher) != said.fetcher) {
-        pull.followed = now;
-        pull.owed = Instant::never();
-    }
+    if (std::exchange(pull.fetcher, said.fetcher) != said.fetcher) pull.owed = Instant::never();
     pull.wake = now + kWaitForOther;
     parts_.transfer.on_upstream_bytes(now, digest);  // no longer than `trust`
     parts_.transfer.on_holder(now, digest, {said.fetcher, false}, parts_.transfer_out);
@@ -209,13 +205,8 @@ const FirstHand::Outage* FirstHand::outage_of(const NodeId& node) {
     return outage != nullptr && parts_.now() < outage->last + kOutagePause ? outage : nullptr;
 }
 
-const FirstHand::Outage* FirstHand::outage_of_fetcher(const Pull& pull) {
-    const Outage* const outage = outage_of(pull.fetcher);
-    return outage != nullptr && outage->last >= pull.followed ? outage : nullptr;
-}
-
-bool FirstHand::follows_unreachable(const Pull& pull) {
-    const Outage* const outage = outage_of_fetcher(pull);
+bool FirstHand::unreachable(const NodeId& node) {
+    const Outage* const outage = outage_of(node);
     return outage != nullptr && outage->last >= outage->first + kUnreachable;
 }
 

@@ -104,9 +104,7 @@ class FirstHand {
         Instant first, last;
     };
     [[nodiscard]] const Outage* outage_of(const NodeId& node);
-    /// Only one that has gone on since that node was named: who takes a lease may just have come back.
-    [[nodiscard]] const Outage* outage_of_fetcher(const Pull& pull);
-    [[nodiscard]] bool follows_unreachable(const Pull& pull);
+    [[nodiscard]] bool unreachable(const NodeId& node);
     /// Each that a limit holds back may go on, in the order of these.
     void give_turns();
     [[nodiscard]] OutsideFetch* fetch_of(const Turn& turn) const;

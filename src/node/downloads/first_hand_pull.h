@@ -35,7 +35,6 @@ class FirstHand::Pull final : public OutsideFetch {
     bool beside = false;  // members have it, and are slow
     bool alone = false;   // what members gave was forged, or the registry lies: all of it comes from there
     NodeId fetcher;       // another node, by the last word of the directory
-    Instant followed;     // since when that one
     Instant moved;        // when a new chunk was last seen
     const Instant since;  // who came first has its turn first, also when its fetch broke off
     ChunkIndex seen = 0;  // chunks that were here when the wake was set

@@ -295,22 +295,3 @@ TEST_CASE_FIXTURE(LeaseStory, "a blob that its registry does not have is not ask
     want(digest, blob.size());
     CHECK(origin.offsets.size() == 2);
 }
-
-TEST_CASE_FIXTURE(LeaseStory, "links that failed before a node took the lease count only if one fails again") {
-    // A node that had just started again was taken for unreachable, and the registry sent the blob twice.
-    for (int second = 0; second < 4; ++second) {
-        core.on_data_link_down(peer(9));
-        pass(1s);
-    }
-    other_asks(digest);
-    want(digest, blob.size());
-    pass(1s);
-    CHECK(origin.offsets.empty());
-    bool fails_again = false;
-    SUBCASE("it is back") {}
-    SUBCASE("it is behind a firewall") { fails_again = true; }
-    if (fails_again) core.on_data_link_down(peer(9));
-    other_asks(digest);
-    pass(2s);
-    CHECK(origin.offsets.size() == (fails_again ? 1 : 0));
-}
