@@ -269,6 +269,7 @@ void Core::member_changed(const Member& member, bool replaced) {
     const Member* const known = parts_.owners.find(member.id);
     if (member.reachable() && (known == nullptr || known->boot_epoch < member.boot_epoch)) {
         parts_.net.close_older_boots(member.id, member.boot_epoch);
+        downloads_.first_hand().on_started_anew(member.id);
     }
     parts_.owners.on_member(now, member);
     parts_.directory.on_member(now, member, parts_.directory_out);

@@ -78,6 +78,8 @@ class FirstHand {
     void on_lease(const directory::LeaseSaid& said);
     /// It may have been the one that fetches for all.
     void on_link_down(const NodeId& node);
+    /// That its links failed while it was away says nothing of its new boot.
+    void on_started_anew(const NodeId& node) { outages_.erase(node); }
     /// It has answered no request for so long that its link is closed: it may hang, or be cut off.
     void on_silent(const NodeId& node);
     void on_deadline(Instant now);

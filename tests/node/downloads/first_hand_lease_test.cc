@@ -295,3 +295,18 @@ TEST_CASE_FIXTURE(LeaseStory, "a blob that its registry does not have is not ask
     want(digest, blob.size());
     CHECK(origin.offsets.size() == 2);
 }
+
+TEST_CASE_FIXTURE(LeaseStory, "links that failed before a node took the lease count only if it has not started anew") {
+    // A node that had just started again was taken for unreachable, and the registry sent the blob twice.
+    other_asks(digest);
+    for (int second = 0; second < 4; ++second) {
+        core.on_data_link_down(peer(9));
+        pass(1s);
+    }
+    bool same_boot = false;
+    SUBCASE("it is back") { other_asks(digest); }
+    SUBCASE("it is behind a firewall") { same_boot = true; }
+    want(digest, blob.size());
+    pass(2s);
+    CHECK(origin.offsets.size() == (same_boot ? 1 : 0));
+}
