@@ -1,5 +1,9 @@
 # Apart: linux/tcp.h and libuv's netinet/tcp.h cannot both be in one file, which a room is in a unity build.
-unsent_lib = static_library('fr_uv_unsent', 'unsent.cc', include_directories: inc, implicit_include_directories: false)
+tcp_info_lib = static_library(
+  'fr_uv_tcp_info', 'stuck.cc', 'unsent.cc',
+  include_directories: inc,
+  implicit_include_directories: false,
+)
 uv_lib = static_library(
   'fr_uv',
   'bell.cc', 'listener.cc', 'loop.cc', 'loop_thread.cc', 'narrow.cc', 'poll.cc', 'resolve.cc', 'signal.cc',
@@ -10,7 +14,7 @@ uv_lib = static_library(
   dependencies: [base_dep, libuv],
 )
 uv_dep = declare_dependency(
-  link_with: [uv_lib, unsent_lib],
+  link_with: [uv_lib, tcp_info_lib],
   include_directories: inc,
   dependencies: [base_dep],
 )

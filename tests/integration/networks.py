@@ -123,6 +123,17 @@ class CutMesh(Mesh):
                 self.deafen(a, b)
                 self.deafen(b, a)
 
+    def forget_data_links(self, node):
+        """Its firewall drops what belongs to the connections for chunks that it has now, and lets new ones through."""
+        with self.on_machine_of(node):
+            listed = subprocess.check_output(["ss", "-Htn", "sport = :7947 or dport = :7947"], text=True).splitlines()
+            if not listed:
+                raise Failure(f"node {node.number} has no connection for chunks")
+            for line in listed:
+                (_, here), (other, there) = (end.rsplit(":", 1) for end in line.split()[3:5])
+                run("iptables", "-I", "INPUT", "-p", "tcp", "-s", other, "--sport", there, "--dport", here,
+                    "-j", "DROP")
+
     def heal(self):
         for space in self.spaces:
             space.run("iptables", "-F", "INPUT")

@@ -257,19 +257,21 @@ def test_nodes_that_stand_still_and_go_on():
         one_mesh_again(mesh, ledger, time.monotonic())
 
 
+def push_and_pull(source, nodes, seconds, words):
+    layer = os.urandom(2000 * KIB)
+    digest = source.push_blob("moved/app", layer)
+    for node in nodes:
+        began = time.monotonic()
+        answer = node.get(f"/v2/moved/app/blobs/{digest}")
+        took = time.monotonic() - began
+        check(answer.body == layer, f"{words}: node {node.number}: {answer.status} {answer.body[:300]!r}")
+        check(took < seconds * PATIENCE, f"{words}: node {node.number} took {took:.1f} s")
+
+
 def test_a_node_loses_power_and_comes_back_at_another_address():
     """No connection of its earlier boot was closed. The others went on speaking into them, and their pulls failed."""
     with CutMesh(3, "--replicas", "1") as mesh:
-        def push_and_pull(words):
-            layer = os.urandom(2000 * KIB)
-            digest = mesh[3].push_blob("moved/app", layer)
-            for node in (mesh[1], mesh[2]):
-                began = time.monotonic()
-                answer = node.get(f"/v2/moved/app/blobs/{digest}")
-                check(answer.body == layer, f"{words}: node {node.number}: {answer.status} {answer.body[:300]!r}")
-                check(time.monotonic() - began < 5 * PATIENCE, f"{words}: node {node.number} waits for no timeout")
-
-        push_and_pull("before")
+        push_and_pull(mesh[3], [mesh[1], mesh[2]], 5, "before")
         mesh.unplug(mesh[3])
         mesh[3].kill()
         mesh.move(mesh[3], "10.98.0.33")
@@ -278,7 +280,18 @@ def test_a_node_loses_power_and_comes_back_at_another_address():
         for node in (mesh[1], mesh[2]):
             until(lambda n=node: "10.98.0.33" in json.dumps(n.peers()), f"node {node.number} knows the new address")
         mesh.settle()
-        push_and_pull("afterwards")
+        push_and_pull(mesh[3], [mesh[1], mesh[2]], 5, "afterwards")
+
+
+def test_a_firewall_forgets_the_connections_for_chunks():
+    """Neither end is told. They were used for another 30 s, which is longer than a pull waits."""
+    with CutMesh(2, "--replicas", "1") as mesh:
+        push_and_pull(mesh[2], [mesh[1]], 5, "before, so that node 1 talks on the connection that it dialled")
+        push_and_pull(mesh[1], [mesh[2]], 5, "before")
+        for node in mesh.nodes:
+            mesh.forget_data_links(node)
+        push_and_pull(mesh[1], [mesh[2]], 8, "afterwards")
+        push_and_pull(mesh[2], [mesh[1]], 8, "afterwards, the other way")
 
 
 if __name__ == "__main__":

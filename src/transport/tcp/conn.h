@@ -18,6 +18,7 @@
 #include "transport/tcp/write_size.h"
 #include "uv/poll.h"
 #include "uv/socket.h"
+#include "uv/stuck.h"
 #include "uv/unsent.h"
 #include "wire/frame.h"
 
@@ -82,6 +83,8 @@ class Conn final : public uv::PollHandler {
     [[nodiscard]] bool closed() const { return closed_; }
     [[nodiscard]] Instant last_used() const { return last_used_; }
     [[nodiscard]] bool in_use() const;
+    /// Messages do not get through any more. Ask ten times a second.
+    [[nodiscard]] bool stuck(Instant now) { return stuck_.stuck(now, fd_.get()); }
     /// Whether the peer's request came here and is not answered yet.
     [[nodiscard]] bool was_asked(RequestId request) const { return asked_.contains(request); }
 
@@ -169,6 +172,7 @@ class Conn final : public uv::PollHandler {
     uv::Poll poll_;
     uv::UnsentLimit unsent_;
     uv::NarrowBuffer narrow_;
+    uv::StuckWatch stuck_;
     const bool dialled_;
     const std::optional<Mac> key_;
     const std::size_t requests_in_max_;

@@ -217,9 +217,11 @@ void Shard::fail_waiting(Peer& peer, const std::string& why) {
 void Shard::adopt(Greeted greeted, bool dialled) {
     Peer& peer = peer_of(greeted.theirs.node_id);
     close_older_boots(peer.id, greeted.theirs.boot_epoch);
+    const auto is_inbound = [](const auto& conn) { return !conn->dialled(); };
+    // Who dials again has given up its links before, though no word of that may have come: answers would be lost there.
+    const bool replaces = !dialled && std::ranges::any_of(peer.conns, is_inbound);
     if (!dialled) {
         ++context_.inbound;
-        const auto is_inbound = [](const auto& conn) { return !conn->dialled(); };
         if (std::count_if(peer.conns.begin(), peer.conns.end(), is_inbound) >= kInboundOfPeerMax) {
             (*std::find_if(peer.conns.begin(), peer.conns.end(), is_inbound))
                 ->close("the peer made a newer connection");
@@ -245,8 +247,6 @@ void Shard::adopt(Greeted greeted, bool dialled) {
         context_.loop_side->tell([id = peer.id](DataHandler& handler) { handler.on_link_up(id); });
     }
     conn.start();
-    // Who dials again has given up its link before, though no word of that may have come: answers would be lost there.
-    const bool replaces = !dialled && peer.talk != nullptr && !peer.talk->dialled();
     if ((peer.talk == nullptr || replaces) && !conn.closed()) peer.talk = &conn;
     while (!conn.closed() && !peer.messages.empty()) {
         // Taken out first: a link that breaks while it sends empties the queue.
@@ -429,10 +429,24 @@ void Shard::on_window_due() {
     });
 }
 
+void Shard::drop_stuck(Instant now) {
+    std::vector<Conn*> stuck;
+    for (const auto& [id, conn] : conns_) {
+        if (conn->stuck(now)) stuck.push_back(conn);
+    }
+    for (Conn* conn : stuck) {
+        if (conn->closed()) continue;
+        const std::string why = "what was sent has not been acknowledged for 3 s or more";
+        // Where the messages were lost the core has to know, and the other connection has most likely the same fate.
+        peer_of(conn->peer()).talk == conn ? drop(conn->peer(), why) : conn->close(why);
+    }
+}
+
 void Shard::on_tick() {
     tick_.set(kTick);
     for (auto at = conns_.begin(); at != conns_.end();) (at++)->second->on_tick();  // it may close
     const Instant now = loop_.now();
+    drop_stuck(now);
     blocks().release_unused(now);
     if (now < next_sweep_) return;
     next_sweep_ = now + kSweepEvery;

@@ -120,6 +120,7 @@ class Shard final : public ConnOwner {
     void dial(Peer& peer);
     void on_dialled(NodeId id, tl::expected<Greeted, GreetError> outcome);
     void fail_waiting(Peer& peer, const std::string& why);
+    void drop_stuck(Instant now);
     void on_tick();
     void on_limit_due();
     void on_window_due();
