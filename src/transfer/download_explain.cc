@@ -54,6 +54,7 @@ DownloadView Download::explain(Instant now) const {
     view.have = have_.set_count();
     view.opened = opened_;
     view.since = since_;
+    for (const auto& [source, share] : shares_) view.came += share.bytes;
     view.last_chunk = shares_.empty() ? Instant::never() : stored_at_;
     view.bytes_per_second = rate_.per_second(now);
     view.landed = requests_.landed_count();

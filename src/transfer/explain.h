@@ -58,6 +58,7 @@ struct DownloadView {
     std::optional<std::uint64_t> size;
     std::uint64_t chunks = 0;  // in all; 0 while the size is not known
     std::uint64_t have = 0;
+    std::uint64_t came = 0;    // bytes, in this run: without those that an earlier one left
     bool opened = false;       // the partial file is there
     Instant since;
     Instant last_chunk = Instant::never();  // never(): none was stored in this run

@@ -25,7 +25,7 @@ bool slower_than_registry(const transfer::DownloadView& pull, Instant now, doubl
     if (!pull.size || pull.bytes_per_second < 1 || now < pull.since + kSettled) return false;
     const auto chunk = static_cast<double>(ChunkGrid(*pull.size).chunk_size());
     // Large chunks come seconds apart: between two of them the last seconds say little.
-    const double since_it_began = static_cast<double>(pull.have) * chunk / seconds_of(now - pull.since);
+    const double since_it_began = static_cast<double>(pull.came) / seconds_of(now - pull.since);
     const double pace = std::max(pull.bytes_per_second, since_it_began);
     const double left = static_cast<double>(pull.chunks - pull.have) * chunk;
     return pace * kTimesFaster < registry && left > pace * kSecondsLeft;

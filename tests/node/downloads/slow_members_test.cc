@@ -18,6 +18,7 @@ transfer::DownloadView slow_pull() {
     pull.size = 64 << 20;
     pull.chunks = ChunkGrid(*pull.size).count();
     pull.have = pull.chunks / 8;
+    pull.came = *pull.size / 8;
     pull.since = kMoment - 10s;
     pull.bytes_per_second = 1e6;
     return pull;
@@ -40,6 +41,10 @@ TEST_CASE("members that are much slower than the registry was are not waited for
     SUBCASE("a large chunk is under way") {
         pull.bytes_per_second = 50'000;
         CHECK_FALSE(slower_than_registry(pull, kMoment, 1e6));
+        CHECK(slower_than_registry(pull, kMoment, 5e6));
+    }
+    SUBCASE("what an earlier try has left says nothing of their pace") {
+        pull.have = pull.chunks / 2;
         CHECK(slower_than_registry(pull, kMoment, 5e6));
     }
     SUBCASE("it is nearly done") {
