@@ -126,8 +126,9 @@ Examples:
   fastreg peers --json | jq -r '.[] | select(.state != "alive") | .name'
 
 Flags:
-  -w, --watch        draw anew each second until Ctrl-C; with --json one
-                     document a line
+  -w, --watch        draw anew each second until Ctrl-C, with rates; on a
+                     terminal the busiest that fit; with --json one document
+                     a line
   --times N          with --watch: stop after N times, 1 or more
 )";
 

@@ -2,13 +2,16 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
 #include <ostream>
 
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "base/digest.h"
 #include "cli/commands.h"
 #include "cli/format.h"
 #include "cli/json_view.h"
+#include "cli/peer_watch.h"
 #include "cli/table.h"
 
 namespace fastreg::cli {
@@ -126,38 +129,54 @@ void print_status(const Json& status, const Console& console) {
     }
 }
 
+std::vector<Cell> row_of_peer(const Json& peer) {
+    const std::string state = text_at(peer, {"state"});
+    const bool self = flag_at(peer, {"self"});
+    const bool quarantined = flag_at(peer, {"quarantined"});  // it sent what does not hold: asked for nothing
+    const bool silent = flag_at(peer, {"silent"});            // it takes requests for chunks, and sends none
+    const Json& rtt = at(peer, {"rtt_ms"});
+    const bool since = at(peer, {"state_since_s"}).is_number();
+    return {{or_dash(text_at(peer, {"name"})) + (self ? " *" : ""), self ? Style::bold : Style::plain},
+            {text_at(peer, {"node_id"}).substr(0, 8), Style::dim},
+            {or_dash(state) + (quarantined ? ", quarantined" : "") + (silent ? ", silent" : ""),
+             quarantined || silent ? Style::bad : style_of_state(state)},
+            {or_dash(text_at(peer, {"zone"}))},
+            {or_dash(text_at(peer, {"gossip_addr"}))},
+            {rtt.is_number() ? human_millis(rtt.get<double>()) : "-"},
+            {or_dash(text_at(peer, {"transport"}))},
+            {self ? "-" : bytes_at(peer, {"bytes_in"})},
+            {self ? "-" : bytes_at(peer, {"bytes_out"})},
+            {since ? human_span(number_at(peer, {"state_since_s"})) : "-"}};
+}
+
+std::vector<Column> columns_of_peers() {
+    return {{"NAME", false, 8, 0},     {"ID", false, 0, 4},  {"STATE", false, 0, 0}, {"ZONE", false, 4, 5},
+            {"ADDRESS", false, 12, 3}, {"RTT", true, 0, 6},  {"VIA", false, 0, 7},   {"FROM IT", true, 0, 1},
+            {"TO IT", true, 0, 2},     {"SINCE", true, 0, 8}};
+}
+
 void print_peers(const Json& peers, const Console& console) {
-    Table table({{"NAME", false, 8, 0},
-                 {"ID", false, 0, 4},
-                 {"STATE", false, 0, 0},
-                 {"ZONE", false, 4, 5},
-                 {"ADDRESS", false, 12, 3},
-                 {"RTT", true, 0, 6},
-                 {"VIA", false, 0, 7},
-                 {"FROM IT", true, 0, 1},
-                 {"TO IT", true, 0, 2},
-                 {"SINCE", true, 0, 8}});
-    for (const Json& peer : peers) {
-        const std::string state = text_at(peer, {"state"});
-        const bool self = flag_at(peer, {"self"});
-        const bool quarantined = flag_at(peer, {"quarantined"});  // it sent what does not hold: asked for nothing
-        const bool silent = flag_at(peer, {"silent"});            // it takes requests for chunks, and sends none
-        const Json& rtt = at(peer, {"rtt_ms"});
-        const bool since = at(peer, {"state_since_s"}).is_number();
-        table.add({{or_dash(text_at(peer, {"name"})) + (self ? " *" : ""),
-                    self ? Style::bold : Style::plain},
-                   {text_at(peer, {"node_id"}).substr(0, 8), Style::dim},
-                   {or_dash(state) + (quarantined ? ", quarantined" : "") + (silent ? ", silent" : ""),
-                    quarantined || silent ? Style::bad : style_of_state(state)},
-                   {or_dash(text_at(peer, {"zone"}))},
-                   {or_dash(text_at(peer, {"gossip_addr"}))},
-                   {rtt.is_number() ? human_millis(rtt.get<double>()) : "-"},
-                   {or_dash(text_at(peer, {"transport"}))},
-                   {self ? "-" : bytes_at(peer, {"bytes_in"})},
-                   {self ? "-" : bytes_at(peer, {"bytes_out"})},
-                   {since ? human_span(number_at(peer, {"state_since_s"})) : "-"}});
+    Table table(columns_of_peers());
+    for (const Json& peer : peers) table.add(row_of_peer(peer));
+    table.print(console);
+}
+
+void print_watched_peers(PeerWatch& watch, const Json& peers, const Console& console) {
+    constexpr int kOtherLines = 3;  // the head, "and N more", the cursor
+    const auto room = static_cast<std::size_t>(std::max(console.height - kOtherLines, 1));
+    const Json shown = watch.frame(monotonic_now(), peers, console.terminal ? room : peers.size());
+    std::vector<Column> columns = columns_of_peers();
+    for (const char* title : {"IN/S", "OUT/S"}) columns.push_back({title, true, 0, 1});
+    Table table(std::move(columns));
+    for (const Json& peer : shown) {
+        std::vector<Cell> row = row_of_peer(peer);
+        for (const char* rate : {"rate_in", "rate_out"}) {
+            row.push_back({number_at(peer, {rate}) == 0 ? "-" : bytes_at(peer, {rate})});
+        }
+        table.add(std::move(row));
     }
     table.print(console);
+    if (shown.size() < peers.size()) console.out << "and " << grouped(peers.size() - shown.size()) << " more\n";
 }
 
 // {"sha256:..." of every page}, or the answer that went wrong.
@@ -235,7 +254,8 @@ void print_blob(const Json& blob, const Console& console) {
 
 /// Asks and prints; with --watch again each second, until a signal or for so many times.
 Exit ask_and_print(const Invocation& invocation, const AdminClient& node, const std::string& path,
-                   const Console& console, const Pace& pace, void (*print)(const Json&, const Console&)) {
+                   const Console& console, const Pace& pace,
+                   const std::function<void(const Json&, const Console&)>& print) {
     bool was_missing = false;
     for (std::uint64_t round = 1;; ++round) {
         const Answer answer = ask(node, "GET", path);
@@ -266,7 +286,10 @@ Exit show_status(const Invocation& invocation, const AdminClient& node, const Co
 
 Exit show_peers(const Invocation& invocation, const AdminClient& node, const Console& console,
                 const Pace& pace) {
-    return ask_and_print(invocation, node, "/v1/peers", console, pace, print_peers);
+    if (!invocation.watch) return ask_and_print(invocation, node, "/v1/peers", console, pace, print_peers);
+    PeerWatch watch;
+    return ask_and_print(invocation, node, "/v1/peers", console, pace,
+                         [&](const Json& peers, const Console& to) { print_watched_peers(watch, peers, to); });
 }
 
 Exit show_blobs(const Invocation& invocation, const AdminClient& node, const Console& console) {

@@ -27,6 +27,11 @@ int width_of(int fd) {
     return kNoEdge;
 }
 
+int height_of(int fd) {
+    winsize size{};
+    return ::ioctl(fd, TIOCGWINSZ, &size) == 0 && size.ws_row > 0 ? size.ws_row : Console::kUsualHeight;
+}
+
 std::string_view code_of(Style style) {
     switch (style) {
         case Style::plain: return "";
@@ -76,7 +81,7 @@ Console own_console() {
     const char* term = std::getenv("TERM");
     const bool dumb = term != nullptr && std::string_view(term) == "dumb";
     return Console{std::cout, std::cerr, width_of(STDOUT_FILENO),
-                   terminal && !dumb && (no_color == nullptr || *no_color == '\0'), terminal};
+                   terminal && !dumb && (no_color == nullptr || *no_color == '\0'), terminal, height_of(STDOUT_FILENO)};
 }
 
 void pause_for(Duration span) { (void)::poll(nullptr, 0, static_cast<int>(millis_of(span))); }

@@ -28,6 +28,9 @@ struct Console {
     int width = 100;      // columns of `out`
     bool colour = false;  // `out` is a terminal and NO_COLOR is not set
     bool terminal = false;
+    int height = kUsualHeight;  // lines of `out`, where it is a terminal
+
+    static constexpr int kUsualHeight = 24;
 
     /// The text in that style, or the text alone where there are no colours.
     [[nodiscard]] std::string paint(std::string_view text, Style style) const;
