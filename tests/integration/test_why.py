@@ -242,6 +242,26 @@ def test_an_image_and_its_parts():
         why(mesh[1], f"team/app@{other}", code=4).says("not_linked", "team/app does not have sha256:", "answered 404")
 
 
+def test_a_slow_image_for_several_platforms():
+    """As most are. No layer was named, and the platforms that nobody had wanted were told as lost."""
+    with mirrored(1, "--download-limit", "1MiB") as (mesh, upstream):
+        layer, children = os.urandom(16 * MIB), []
+        for processor, layers in (("amd64", [layer]), ("arm64", [b"other"])):
+            digest, text = upstream.push_manifest("library/app", processor, layers)
+            children.append({"mediaType": MANIFEST, "digest": digest, "size": len(text),
+                             "platform": {"os": "linux", "architecture": processor}})
+        kind = "application/vnd.oci.image.index.v1+json"
+        index = json.dumps({"schemaVersion": 2, "mediaType": kind, "manifests": children}).encode()
+        equal(upstream.request("PUT", "/v2/library/app/manifests/v1", index, {"Content-Type": kind}).status, 201, "PUT")
+        mesh[1].cli("pull", "library/app:v1", "--platform", "linux/amd64", "--no-wait")
+        until(lambda: os.path.exists(part_of(mesh[1], digest_of(layer))), "the layer is on its way")
+        trail = why(mesh[1], "library/app:v1")
+        trail.lacks("image_whole_here", "part_missing", "part_not_linked")
+        trail.says("parts_elsewhere", "or its registry")
+        trail.says("downloading", f"{digest_of(layer)[:19]}: It is on its way")
+        trail.says("held_to_rate", "1.0 MiB a second")
+
+
 def test_what_was_deleted_says_when_and_through_whom():
     with Mesh(2, "--deletes", "allow") as mesh:
         image, _ = mesh[1].push_manifest("team/old", "v1", [b"an old layer"])

@@ -45,6 +45,7 @@ std::optional<Subject> Admin::rows_of(const Subject& subject, const std::string&
     if (!rows) return std::nullopt;
     Subject there = subject;
     there.repository = *rows;
+    there.mirrored = true;
     return there;
 }
 

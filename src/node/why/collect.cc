@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <set>
 
 #include "base/hlc.h"
 #include "node/why/codes.h"
@@ -16,6 +17,10 @@ namespace {
 constexpr std::array<std::string_view, 12> kOtherAlgorithms{"md5",     "sha1",    "sha224",   "sha384",
                                                             "sha3",    "blake2b", "blake2s",  "blake3",
                                                             "sha3-256", "sha3-512", "sha512-256", "sha256d"};
+
+constexpr std::size_t kPartsMax = 65'536;   // more than one manifest can name
+constexpr std::size_t kPartsAskedOf = 128;  // of the others only this node's store is looked at
+constexpr std::size_t kComingExplained = 4;  // as many as are pulled at once
 
 bool is_other_digest(std::string_view text) {
     const auto colon = text.find(':');
@@ -128,6 +133,7 @@ class ReferenceWalk : public std::enable_shared_from_this<ReferenceWalk> {
     ReferenceWalk(Core& core, NodeFacts node, const Subject& subject, OnWhy answer)
         : core_(core), node_(std::move(node)), repository_(subject.repository), answer_(std::move(answer)) {
         facts_.repository = registry::as_written({{}, subject.repository, {}});
+        facts_.mirrored = subject.mirrored;
         facts_.now = core.now();
         facts_.wall_ms = core.wall_ms();
         facts_.who = phone_book(core);
@@ -257,27 +263,43 @@ class ReferenceWalk : public std::enable_shared_from_this<ReferenceWalk> {
             facts_.manifest_unread = "its bytes are no manifest of type " + *media_type_;
             return finish();
         }
+        open_ = 1;
+        add_parts(*manifest);
+        part_done();
+    }
+
+    void add_parts(const registry::Manifest& manifest) {
         const auto add = [this](const std::vector<registry::Descriptor>& parts, bool is_manifest, bool foreign) {
             for (const auto& part : parts) {
-                if (facts_.parts.size() >= ReferenceFacts::kPartsMax) {
-                    ++facts_.parts_unlooked;
-                    continue;
-                }
+                if (facts_.parts.size() >= kPartsMax || !seen_.insert(part.digest).second) continue;
+                const bool here = core_.store().find(part.digest).has_value();
                 PartFacts& one = facts_.parts.emplace_back();
                 one.digest = part.digest;
                 one.size = part.size;
                 one.manifest = is_manifest;
                 one.foreign = foreign;
-                one.here = core_.store().find(part.digest).has_value();
+                one.here = here;
                 one.coming = core_.transfer().downloading(part.digest);
+                one.unlooked = facts_.parts.size() > kPartsAskedOf;
+                if (one.unlooked) continue;
+                if (!facts_.mirrored) ask_of_part(facts_.parts.size() - 1);
+                if (is_manifest && here) look_into(part, facts_.parts.size() - 1);
             }
         };
-        add(manifest->blobs, false, false);
-        add(manifest->foreign, false, true);
-        add(manifest->manifests, true, false);
-        open_ = 1;
-        for (std::size_t i = 0; i < facts_.parts.size(); ++i) ask_of_part(i);
-        part_done();
+        add(manifest.blobs, false, false);
+        add(manifest.foreign, false, true);
+        add(manifest.manifests, true, false);
+    }
+
+    void look_into(const registry::Descriptor& child, std::size_t i) {
+        ++open_;
+        const auto read = [self = shared_from_this(), type = child.media_type, i](const Result<Bytes>& bytes) {
+            const auto manifest = registry::parse_manifest(bytes ? ByteView(*bytes) : ByteView(), type);
+            self->facts_.parts[i].unlooked = !manifest;
+            if (manifest) self->add_parts(*manifest);
+            self->part_done();
+        };
+        core_.store().read_small(child.digest, store::Store::kSmallMax, read);
     }
 
     void ask_of_part(std::size_t i) {
@@ -302,6 +324,20 @@ class ReferenceWalk : public std::enable_shared_from_this<ReferenceWalk> {
         if (--open_ == 0) finish();
     }
 
+    void explain_coming(std::vector<Cause>& to) {
+        std::size_t explained = 0;
+        for (const PartFacts& part : facts_.parts) {
+            if (!core_.transfer().downloading(part.digest)) continue;
+            const BlobFacts blob = blob_facts(core_, part.digest, facts_.wall_ms);
+            Causes of_part;
+            why_coming(node_, blob, of_part);
+            why_peers(blob, of_part);
+            for (Cause& each : of_part.all()) each.text = part.digest.brief() + ": " + each.text;
+            add_about(part.digest, std::move(of_part), to);
+            if (++explained == kComingExplained) return;
+        }
+    }
+
     void finish() {
         WhyAnswer told{known(facts_), {}};
         Causes of_reference;
@@ -320,6 +356,7 @@ class ReferenceWalk : public std::enable_shared_from_this<ReferenceWalk> {
                 add_about(*facts_.digest, std::move(of_blob), told.causes);
             }
         }
+        explain_coming(told.causes);
         Causes of_node;
         why_node(node_, of_node);
         add_all(std::move(of_node), told.causes);
@@ -333,6 +370,7 @@ class ReferenceWalk : public std::enable_shared_from_this<ReferenceWalk> {
     ReferenceFacts facts_;
     std::optional<Result<directory::Found>> found_;
     std::optional<std::string> media_type_;  // of a manifest that the repository has
+    std::set<Digest> seen_;                  // of the parts
     std::size_t open_ = 0;
 };
 

@@ -29,6 +29,7 @@ struct Subject {
     std::string repository;  // empty: a digest alone
     registry::Reference reference;
     std::string unsupported;  // a digest of an algorithm that this version does not know: then that text alone
+    bool mirrored = false;    // `repository` is where the rows of a mirrored one are
 };
 [[nodiscard]] Result<Subject> parse_subject(std::string_view text);
 

@@ -120,8 +120,20 @@ std::string missing_because(const PartFacts& part, const ReferenceFacts& referen
                         : "those that have it are out of reach, or have it in part: " + listed(away);
 }
 
+void why_elsewhere(const ReferenceFacts& reference, std::uint64_t elsewhere, std::uint64_t unlooked,
+                   const std::string& of_all, Causes& causes) {
+    const std::string from = reference.mirrored ? "other members or its registry" : "other members";
+    std::string text = "Not here, and fetched from " + from + " when asked for: " + std::to_string(elsewhere) + of_all +
+                       " that it names.";
+    if (unlooked > 0) text += " Not looked into: " + std::to_string(unlooked) + " more.";
+    if (reference.refused) {
+        text += " Its registry failed " + span_in_words(reference.refused_ago) + " ago: " + *reference.refused + ".";
+    }
+    causes.plain(cause::kPartsElsewhere, text).with("elsewhere", elsewhere).with("unlooked", unlooked);
+}
+
 void why_parts(const ReferenceFacts& reference, Causes& causes) {
-    std::size_t here = 0, coming = 0, elsewhere = 0, wanted = 0, told = 0;
+    std::size_t here = 0, coming = 0, elsewhere = 0, unlooked = 0, wanted = 0, told = 0;
     std::uint64_t bytes = 0;
     std::vector<std::string> first_coming;
     for (const PartFacts& part : reference.parts) {
@@ -136,10 +148,12 @@ void why_parts(const ReferenceFacts& reference, Causes& causes) {
                            "Push the image again: only what is missing is sent.")
                 .with("part", part.digest.str());
         }
-        if (part.here) {
+        if (part.here && !(part.manifest && part.unlooked)) {
             ++here;
         } else if (part.coming) {
             if (++coming <= kPartsTold) first_coming.push_back(part.digest.str());
+        } else if (part.unlooked) {
+            ++unlooked;
         } else if (const auto missing = missing_because(part, reference); missing.empty()) {
             ++elsewhere;
         } else if (++told <= kPartsTold) {
@@ -158,15 +172,11 @@ void why_parts(const ReferenceFacts& reference, Causes& causes) {
     }
     if (coming > 0) {
         causes.plain(cause::kPartsComing, "On the way here: " + std::to_string(coming) + of_all + " that it names.",
-                     "`fastreg why` with a digest shows how far: " + listed(first_coming) + ".")
+                     "`fastreg why` with a digest tells more: " + listed(first_coming) + ".")
             .with("coming", static_cast<std::uint64_t>(coming))
             .with("digests", first_coming);
     }
-    if (elsewhere > 0) {
-        causes.plain(cause::kPartsElsewhere, "Not here, and fetched from other members when asked for: " +
-                                                 std::to_string(elsewhere) + of_all + " that it names.")
-            .with("elsewhere", static_cast<std::uint64_t>(elsewhere));
-    }
+    if (elsewhere + unlooked > 0) why_elsewhere(reference, elsewhere, unlooked, of_all, causes);
 }
 
 }  // namespace

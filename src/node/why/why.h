@@ -133,6 +133,7 @@ struct PartFacts {
     bool foreign = false;        // kept by others: it may be absent
     bool here = false;
     bool coming = false;         // being pulled
+    bool unlooked = false;       // it is not known who else has it, nor what it names
     std::optional<RowFacts> row; // the repository's; nothing: not asked
     std::optional<std::string> row_error;
     std::optional<Result<directory::Found>> found;  // of those that are not here
@@ -159,10 +160,9 @@ struct ReferenceFacts {
     std::optional<std::string> refused;       // by the registry that it is mirrored from, when it was asked last
     Duration refused_ago{};
     std::optional<std::string> manifest_unread;  // why its bytes could not be read
-    std::vector<PartFacts> parts;
-    std::size_t parts_unlooked = 0;         // beyond kPartsMax
+    std::vector<PartFacts> parts;           // each once; of an index also those of its manifests that are here
+    bool mirrored = false;                  // what no member has comes from its registry
     static constexpr std::size_t kTagsMax = 8;
-    static constexpr std::size_t kPartsMax = 128;
 };
 
 /// What of this node stands in the way, whatever is asked for.
