@@ -250,6 +250,8 @@ std::string plain_media_type(std::string_view field) {
 }
 
 bool is_for(std::string_view platform, std::string_view wanted) {
+    const bool baseline = wanted.ends_with("/arm64/v8") || wanted.ends_with("/amd64/v1");
+    if (baseline && platform == wanted.substr(0, wanted.rfind('/'))) return true;
     return platform == wanted || (platform.starts_with(wanted) && platform[wanted.size()] == '/');
 }
 

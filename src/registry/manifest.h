@@ -37,7 +37,8 @@ struct Descriptor {
     std::string platform = {};  // "linux/arm64/v8", of a child of an index that says it
     bool operator==(const Descriptor&) const = default;
 };
-/// Whether what was built for `platform` is meant by `wanted`: "linux/arm64" means "linux/arm64/v8", too.
+/// Whether what was built for `platform` is meant by `wanted`: "linux/arm64" means "linux/arm64/v8", too. One
+/// without a variant is of the first: arm64/v8, amd64/v1 (OCI image spec, "Platform Variants").
 [[nodiscard]] bool is_for(std::string_view platform, std::string_view wanted);
 /// What an image's configuration says it was built for, written the same way; "" where it says nothing.
 [[nodiscard]] std::string platform_of_config(ByteView config);
