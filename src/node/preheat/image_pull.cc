@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "base/bytes.h"
 #include "registry/manifest.h"
 
 namespace fastreg::node {
@@ -64,7 +65,14 @@ void ImagePull::go_on() {
         }
     }
     going_ = false;
-    if (running() && open_ == 0) end(wire::PullState::done, {});
+    if (running() && open_ == 0) finish();
+}
+
+void ImagePull::finish() {
+    const auto gone = std::ranges::find_if(seen_, [&](const Digest& digest) { return !core_.store().find(digest); });
+    if (gone == seen_.end()) return end(wire::PullState::done, {});
+    fail(*gone, "a part was removed again before the last one came; has the store room for all " + human_bytes(bytes_) +
+                    "? `fastreg why` there tells what became of it");
 }
 
 void ImagePull::ask_manifest(const Part& part) {
@@ -92,6 +100,7 @@ void ImagePull::on_manifest(const Part& part, const ServiceAnswer& said) {
 
 void ImagePull::add(Part part) {
     if (!seen_.insert(part.digest).second) return;
+    core_.store().touch(part.digest);  // an old base layer would be the first to make room for the new ones
     ++count_;
     bytes_ += part.size;
     blobs_.push_back(std::move(part));

@@ -50,6 +50,8 @@ class ImagePull : public std::enable_shared_from_this<ImagePull> {
 
     [[nodiscard]] bool running() const { return state_ == wire::PullState::running; }
     void go_on();
+    /// Each part has been here; it is done if they all still are.
+    void finish();
     void ask_manifest(const Part& part);
     void on_manifest(const Part& part, const ServiceAnswer& said);
     void add(Part part);
