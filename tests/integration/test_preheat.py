@@ -98,6 +98,8 @@ def test_one_platform_of_an_image_for_many():
         mesh.settle()
         mesh[3].cli("pull", "team/app:v1", "--platform", "linux/arm64")
         equal([3 in nodes_with(mesh, kept[p]) for p in kept], [False, True, False], "the one that was meant")
+        mesh[3].cli("pull", "team/app:v1", "--platform", "linux/amd64/v1")  # indexes leave the first variant out
+        equal([3 in nodes_with(mesh, kept[p]) for p in kept], [True, True, False], "and one by its full name")
         said = mesh[3].cli("pull", "team/app:v1", "--platform", "plan9/mips", code=4).stderr
         check("windows/amd64" in said, f"what there is: {said}")
         inner = {"mediaType": INDEX, "digest": digest_of(text), "size": len(text)}
@@ -145,6 +147,21 @@ def test_a_layer_that_cannot_be_had_is_told_while_it_is_tried():
         begin = f"fastreg: node{other.number} tries again: node{holder.number} "  # and what is the matter there
         check(first.startswith(begin) and digest_of(layer) in first, f"{first} {said}")
         equal(command.returncode, 5, f"what was stopped: {said}")
+
+
+def test_a_full_store_makes_room_from_other_images():
+    """The image's own base layer went, being the oldest; and the command said "done" whatever was left."""
+    with Mesh(1, "--replicas", "1") as mesh:
+        small = mesh.add("--store-max-bytes", "12MiB", "--store-min-free", "0")
+        mesh.settle()
+        base = os.urandom(3_000_000)
+        for tag, layers in (("v1", [base]), ("other", [os.urandom(6_000_000)]), ("v2", [base, os.urandom(5_000_000)])):
+            parts = parts_of(*mesh[1].push_manifest("team/app", tag, layers))
+            small.cli("pull", f"team/app:{tag}")
+            equal(nodes_with(mesh, parts), [1, 2], f"who has all of {tag}")
+        mesh[1].push_manifest("team/app", "large", [os.urandom(1_000_000) for _ in range(20)])
+        said = small.cli("pull", "team/app:large", code=5).stdout
+        check("has the store room for all 19" in said, said)
 
 
 def test_an_image_of_another_registry_is_fetched_once_for_all():
@@ -285,6 +302,20 @@ def test_ctrl_c_ends_it_everywhere_and_it_goes_on_from_there():
 
         equal(mesh[1].json("pull", "team/app:v1", "--nodes", "all")["nodes"]["done"], 4, "nodes in the end")
         check(max(came()) < len(layer) + 3_000_000, f"what had come did not come again: {came()}")
+
+
+def test_a_stop_also_ends_the_same_pull_that_nobody_waits_for():
+    """The terminal was lost, the command repeated and stopped: it said so, and the first one went on everywhere."""
+    with Mesh(2, "--replicas", "1", "--download-limit", "1MiB") as mesh:
+        mesh[1].push_manifest("team/app", "v1", [os.urandom(24_000_000)])
+        lost, waited_for, other, repeated = (mesh[1].json("pull", "team/app:v1", "--nodes", nodes, "--no-wait")["id"]
+                                             for nodes in ("all", "all", "2", "all"))
+
+        def states(*numbers):
+            return [admin(mesh[1], f"/v1/pull?id={number}")["state"] for number in numbers]
+        equal(states(waited_for), ["running"], "what a command that waits is told")
+        mesh[1].cli("pull", "--stop", str(repeated))
+        equal(states(lost, waited_for, other, repeated), ["stopped", "running", "running", "stopped"], "afterwards")
 
 
 def test_ctrl_c_while_the_registry_hangs():

@@ -145,7 +145,7 @@ void Admin::pull_state(const http::Request& request, const OnAdminAnswer& answer
     const auto text = request.query_value("id").value_or("");
     std::uint64_t id = 0;
     std::from_chars(text.data(), text.data() + text.size(), id);
-    const auto* run = facts_.preheat->find(id);
+    const auto* run = facts_.preheat->watch(id);
     if (run == nullptr) {
         return answer(error_answer(404, "not_found",
                                    "this node brings no such image to others; ask with the ?id= of POST /v1/pull"));

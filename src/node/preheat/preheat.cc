@@ -17,6 +17,7 @@ namespace {
 
 constexpr Duration kStep = 500ms;
 constexpr Duration kRateOver = 2s;
+constexpr Duration kWatchedFor = 3s;  // a command that waits asks twice a second
 /// A node that is told is heard of every second or so; a link that breaks costs a word.
 constexpr Duration kAskAgain = 5s;
 /// One that is started anew has time for it.
@@ -252,13 +253,15 @@ void Preheat::begin(Question& question) {
     run.name = r::as_written(question.order.name);
     run.digest = *question.digest;
     run.manifests = question.manifests;
+    run.wanted = question.order.nodes;
     run.began = core_.now();
     run.away = nodes_away(question.order.nodes, members);
     for (const NodeId& id : *nodes) {
         const Member* member = core_.gossip().find(id);
         run.nodes[id].name = member != nullptr ? member->name : id.brief();
     }
-    log::info("image.preheat", {{"name", run.name}, {"digest", run.digest.brief()}, {"nodes", run.nodes.size()}});
+    log::info("image.preheat",
+              {{"id", run.id}, {"name", run.name}, {"digest", run.digest.brief()}, {"nodes", run.nodes.size()}});
     runs_.push_back(std::move(run));
     const std::uint64_t id = runs_.back().id;
     step(id);
@@ -276,6 +279,13 @@ bool Preheat::make_room() {
 const Preheat::Run* Preheat::find(std::uint64_t id) const {
     const auto at = std::ranges::find(runs_, id, &Run::id);
     return at == runs_.end() ? nullptr : &*at;
+}
+
+const Preheat::Run* Preheat::watch(std::uint64_t id) {
+    const auto at = std::ranges::find(runs_, id, &Run::id);
+    if (at == runs_.end()) return nullptr;
+    at->watched_until = core_.now() + kWatchedFor;
+    return &*at;
 }
 
 void Preheat::step(std::uint64_t id) {
@@ -403,20 +413,29 @@ void Preheat::count(Run& run) {
 bool Preheat::stop(std::uint64_t id) {
     const auto at = std::ranges::find(runs_, id, &Run::id);
     if (at == runs_.end() || at->ended != Instant::never()) return false;
-    at->stopped = true;
-    at->ended = core_.now();
-    if (const auto own = own_.find(id); own != own_.end()) {
+    for (Run& run : runs_) {
+        const bool same = run.name == at->name && run.wanted == at->wanted &&
+                          std::ranges::is_permutation(run.manifests, at->manifests);
+        const bool unwatched = run.ended == Instant::never() && core_.now() >= run.watched_until;
+        if (run.id == id || (same && unwatched)) call_off(run);
+    }
+    return true;
+}
+
+void Preheat::call_off(Run& run) {
+    run.stopped = true;
+    run.ended = core_.now();
+    if (const auto own = own_.find(run.id); own != own_.end()) {
         own->second->stop();
         own_.erase(own);
     }
-    for (auto& [node, state] : at->nodes) {
+    for (auto& [node, state] : run.nodes) {
         if (state.over()) continue;
-        if (state.told) core_.tell(node, wire::PullOrder{id, at->name, {}, 0});
+        if (state.told) core_.tell(node, wire::PullOrder{run.id, run.name, {}, 0});
         state.report.state = wire::PullState::failed;
         state.report.text = "stopped";
     }
-    log::info("image.preheat_stopped", {{"name", at->name}, {"digest", at->digest.brief()}});
-    return true;
+    log::info("image.preheat_stopped", {{"id", run.id}, {"name", run.name}, {"digest", run.digest.brief()}});
 }
 
 void Preheat::on_report(NodeId from, const wire::PullReport& report) {

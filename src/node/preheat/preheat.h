@@ -52,9 +52,11 @@ class Preheat {
         std::string name;  // as in a request
         Digest digest;     // what the reference names
         std::vector<Digest> manifests;
+        std::string wanted;  // see choose_nodes
         std::map<NodeId, NodeState> nodes;
         std::map<NodeId, std::string> away;  // see nodes_away; who is back before the end becomes one of `nodes`
         Instant began, ended = Instant::never();
+        Instant watched_until;
         bool stopped = false;
         double bytes_per_second = 0;  // of all nodes, over the last seconds
         std::uint64_t bytes_here = 0;  // on all nodes that have not failed
@@ -76,7 +78,10 @@ class Preheat {
     void begin(PreheatOrder order, Begun done);
     /// The last kRunsMax are remembered; nullptr for any other.
     [[nodiscard]] const Run* find(std::uint64_t id) const;
-    /// Nodes keep what has arrived. False: it is not known, or has ended.
+    /// The same, for somebody who waits for its end.
+    [[nodiscard]] const Run* watch(std::uint64_t id);
+    /// With those of the same image and nodes that nobody watches: their terminal may be gone. Nodes keep what has
+    /// arrived. False: it is not known, or has ended.
     bool stop(std::uint64_t id);
 
   private:
@@ -102,6 +107,7 @@ class Preheat {
     /// Of a node that says nothing, or is gone.
     void look_after(Run& run, const NodeId& node, NodeState& state);
     void count(Run& run);
+    void call_off(Run& run);
 
     Core& core_;
     Service& service_;
