@@ -36,6 +36,12 @@ class Blob(collections.namedtuple("Blob", "url digest data")):
             return cls(f"{url}/v2/{repository}/blobs/{digest}", digest, f.read())
 
 
+def neighbours_max():
+    """Entries of the kernel's ARP table; its default where that cannot be seen, as in a container."""
+    path = pathlib.Path("/proc/sys/net/ipv4/neigh/default/gc_thresh3")
+    return int(path.read_text()) if path.exists() else 1024
+
+
 class Swarm:
     """`with Swarm(16, 50) as swarm:` 16 hosts of 50 Mbit/s each way, and a source `hosts[0]` of the same or `source`."""
 
@@ -91,6 +97,16 @@ class Swarm:
             for ns, device in ((host, "eth0"), (bridge, port)):
                 self.shape(ns, device, rate)
         self.bridge = bridge
+        if len(self.hosts) ** 2 > neighbours_max() // 2:
+            self._fix_neighbours()
+
+    def _fix_neighbours(self):
+        """All namespaces share one ARP table, and a full one drops packets. Permanent entries do not count there."""
+        macs = [rig.run("ip", "-br", "link", "show", "eth0", ns=host).split()[2] for host in self.hosts]
+        lines = "".join(f"neigh replace {self.address(number)} lladdr {mac} dev eth0 nud permanent\n"
+                        for number, mac in enumerate(macs))
+        for host in self.hosts:
+            rig.run("ip", "-batch", "-", ns=host, input=lines)
 
     @staticmethod
     def shape(ns, device, mbit):
