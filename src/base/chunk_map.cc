@@ -25,6 +25,13 @@ bool ChunkMap::clear(ChunkIndex i) {
     return true;
 }
 
+void ChunkMap::clear_all_of(const ChunkMap& other) {
+    for (std::size_t w = 0; w < words_.size() && w < other.words_.size(); ++w) {
+        set_ -= static_cast<ChunkIndex>(std::popcount(words_[w] & other.words_[w]));
+        words_[w] &= ~other.words_[w];
+    }
+}
+
 void ChunkMap::set_all() {
     for (auto& word : words_) word = ~0ULL;
     if (count_ % 64 != 0) words_.back() = (1ULL << (count_ % 64)) - 1;

@@ -25,6 +25,8 @@ class ChunkMap {
     bool set(ChunkIndex i);
     bool clear(ChunkIndex i);
     void set_all();
+    /// Those that are set in `other`.
+    void clear_all_of(const ChunkMap& other);
     /// The first index at or after `from` that is not set; count() when there is none.
     [[nodiscard]] ChunkIndex first_missing(ChunkIndex from = 0) const;
     [[nodiscard]] ChunkIndex first_set(ChunkIndex from = 0) const;

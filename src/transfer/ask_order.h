@@ -15,7 +15,7 @@ enum class Ask {
     reader,    // what a reader is about to need
     rarest,    // or the first, while no neighbour downloads
     endgame,   // a second copy of one of the last
-    abroad,    // of another zone and another's share, by a gateway that stands still
+    abroad,    // of another zone and another's share, by a node that stands still
     stalled,   // of a first source that has not offered it, by a node that gets nothing else
     spare,     // of the node that fetches from a registry (fetcher_choice.h)
 };

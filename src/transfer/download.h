@@ -14,6 +14,8 @@
 #include "transfer/chain_pause.h"
 #include "transfer/chain_trust.h"
 #include "transfer/context.h"
+#include "transfer/limit_share.h"
+#include "transfer/near_first.h"
 #include "transfer/only_copies.h"
 #include "transfer/pacing.h"
 #include "transfer/picker.h"
@@ -98,6 +100,7 @@ class Download {
     [[nodiscard]] bool over() const { return over_; }
     /// Nothing to ask for until something happens; the facade's note to itself.
     bool idle = false;
+    LimitShare::Tag limit_tag = 0;  // the facade's, too
     [[nodiscard]] bool complete() const { return size_ && opened_ && window_ == 0 && have_.full(); }
     [[nodiscard]] std::uint64_t verified_run(std::uint64_t offset) const;
     [[nodiscard]] std::size_t counted() const { return requests_.counted(); }
@@ -195,16 +198,27 @@ class Download {
 
     // download_zones.cc
     void take_place_in_zone(const std::vector<Holder>& holders);
+    /// A neighbour in the own zone has all of it to give, or is said to and has not answered yet.
+    [[nodiscard]] bool whole_nearby(Instant now) const;
+    /// choices(), without those of other zones while near_first.h says so.
+    [[nodiscard]] std::vector<Choice> choices_near_first(Instant now);
+    void note_zone_of_chunk(Instant now, const Request& request);
     void share_with_zone(Instant now);
     /// What a chunk from the slowest neighbour in another zone took; zero before the first.
     [[nodiscard]] Duration crossing_time() const;
+    /// The same, but no less than this node's limit lets it wait between two chunks.
+    [[nodiscard]] Duration paced_crossing_time() const;
     void look_abroad(Instant now);
-    void note_late_chunks();
-    /// Never, but for a gateway that has had a chunk.
+    void note_late_chunks(Instant now);
+    /// Never, but for one that has a share, and has had a chunk.
     [[nodiscard]] Instant beyond_share_from() const;
     bool ask_beyond_share(Instant now, const std::vector<Choice>& peers, Outbox& out);
-    /// A neighbour in the own zone has it to give.
-    [[nodiscard]] bool is_near(ChunkIndex chunk) const;
+    /// It is silent, or much slower than the others.
+    [[nodiscard]] bool lags(const NodeId& node) const;
+    /// It is in the own zone, and can be counted on for what it has.
+    [[nodiscard]] bool is_near_source(Instant now, const NodeId& node, const Neighbour& neighbour) const;
+    /// One of those has it.
+    [[nodiscard]] bool is_near(Instant now, ChunkIndex chunk) const;
     /// The first missing chunk has been in another zone since the last look, and one request at a time to there would
     /// have come further meanwhile.
     [[nodiscard]] bool faster_alone(Instant now, Duration crossing) const;
@@ -212,7 +226,10 @@ class Download {
     [[nodiscard]] bool room_abroad() const;
     /// It has the chunk, and is near or it is for this node to fetch it from there.
     [[nodiscard]] bool gives(const Neighbour& neighbour, ChunkIndex chunk) const;
-    [[nodiscard]] std::optional<ChunkIndex> first_of_share(const Neighbour& far, ChunkPicker::Range range) const;
+    /// Though it may be of this node's share: those that began earlier have fetched it, and wait for later ones.
+    [[nodiscard]] bool is_left_to_near(Instant now, ChunkIndex chunk) const;
+    [[nodiscard]] std::optional<ChunkIndex> first_of_share(Instant now, const Neighbour& far,
+                                                           ChunkPicker::Range range) const;
 
     // download_requests.cc
     void forget_requests_of(const NodeId& node, bool tell, Outbox& out);
@@ -357,6 +374,7 @@ class Download {
 
     // While a neighbour is in another zone.
     ZoneShare zone_share_;
+    NearFirst near_first_;
     ZonePlace zone_place_;
     bool behind_gateways_ = false;
     bool gateway_ = false;

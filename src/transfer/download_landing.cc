@@ -48,6 +48,7 @@ void Download::on_sample(Instant now, const Request& request) {
     context_.peer(request.from).on_chunk_arrived(took);
     pacing_.on_sample(took);
     pacing_.on_arrival(now);
+    note_zone_of_chunk(now, request);
     context_.send_window.on_received(now, bytes);
     if (!few_sources() && !in_order()) pacing_.on_served_by_swarm();
     if (bytes < kChunkSizeMin) return;

@@ -31,6 +31,9 @@ std::vector<Download::Choice> Download::choices(Instant now, std::size_t source_
         const Neighbour* source = swarm_.find(request.from);
         return request.counted && source != nullptr && !source->offering;
     });
+    const bool others_to_answer = !pacing_.measured() && std::ranges::any_of(swarm_.all(), [&](const auto& entry) {
+        return !entry.second.answered && swarm_.listed_complete(entry.first);
+    });
     const SourceChoice choice{.now = now,
                               .options = context_.options,
                               .tau = pacing_.tau(),
@@ -40,7 +43,8 @@ std::vector<Download::Choice> Download::choices(Instant now, std::size_t source_
                               .passes_through = window_ > 0,
                               .starving = starving,
                               .spares_fetcher = pacing_.measured() && now < stored_at_ + context_.silent_after() / 2,
-                              .room_abroad = swarm_.far_count() == 0 || room_abroad()};
+                              .room_abroad = swarm_.far_count() == 0 || room_abroad(),
+                              .others_to_answer = others_to_answer};
     std::vector<Choice> peers;
     for (auto& [node, neighbour] : swarm_.all()) {
         if (!neighbour.answered || neighbour.has.set_count() == 0 || goes_by_old_chain(neighbour)) continue;
@@ -78,7 +82,7 @@ bool Download::request_one(Instant now, Outbox& out) {
     if (requests_.landed_count() >= context_.options.outstanding_max) return false;
     std::optional<std::vector<Choice>> sorted;
     const auto peers = [&]() -> const std::vector<Choice>& {
-        if (!sorted) sorted = choices(now, sources());
+        if (!sorted) sorted = choices_near_first(now);
         return *sorted;
     };
     const auto asks = [&](Ask kind) {
@@ -100,6 +104,7 @@ bool Download::request_one(Instant now, Outbox& out) {
     for (const Ask kind : order.kinds()) {
         if (asks(kind)) return true;
     }
+    if (window_ == 0 && requests_.all().empty() && swarm_.far_count() > 0) near_first_.on_near_wanted(now);
     return false;
 }
 
@@ -138,7 +143,9 @@ bool Download::ask_window(Instant now, const std::vector<Choice>& peers, Outbox&
         const ChunkPicker::Range window = UrgentWindow::chunks(head, trust_.usable_end(), context_.options);
         for (ChunkIndex chunk = window.first; chunk < window.end; ++chunk) {
             if (!picker_.is_open(chunk)) continue;
-            auto with = std::ranges::find_if(peers, [&](const Choice& c) { return gives(*c.neighbour, chunk); });
+            auto with = std::ranges::find_if(peers, [&](const Choice& c) {
+                return gives(*c.neighbour, chunk) && !(c.neighbour->far && is_left_to_near(now, chunk));
+            });
             if (with == peers.end() && chunk == head && swarm_.far_count() > 0 &&
                 UrgentWindow::out_of_turn(head, have_, swarm_)) {
                 with = std::ranges::find_if(peers, [&](const Choice& c) { return c.neighbour->has.has(chunk); });
@@ -170,7 +177,7 @@ bool Download::ask_next(Instant now, const std::vector<Choice>& peers, Outbox& o
         for (const Choice& choice : peers) {
             const Neighbour& source = *choice.neighbour;
             const bool shared = source.far && zone_share_.fraction() < 1;
-            const auto chunk = shared    ? first_of_share(source, range)
+            const auto chunk = shared    ? first_of_share(now, source, range)
                                : ordered ? picker_.first(source.has, range)
                                          : picker_.rarest(source.has, range, context_.rng);
             if (!chunk || requests_.asked(*choice.node, *chunk)) continue;

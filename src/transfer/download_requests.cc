@@ -27,6 +27,7 @@ Request& Download::begin_request(Instant now, const NodeId& node, ChunkIndex chu
         for (const Request& request : given_up) call_off(now, request, out);
     }
     context_.pay_for(now, grid_.size_of(chunk));
+    context_.near(node) ? near_first_.on_near_wanted(now) : near_first_.on_far_asked(now);
     picker_.close(chunk);
     Request& request = requests_.add(now, context_, node, chunk);
     request.extra = extra;

@@ -18,6 +18,7 @@ void Download::mark_stale(Instant now) {
         if (request.stale || !request.at_peer) continue;
         if (now < request.sent + pacing_.tau() * kStaleAfter) continue;
         request.stale = true;
+        if (Neighbour* source = swarm_.find(request.from)) source->was_stale = true;
         Requests::uncount(context_, request);
     }
 }

@@ -80,6 +80,7 @@ void Download::plan_wake(Instant now) {
     if (!trust_.whole()) at(links_due_);
     at(swarm_.next_dial(context_.options));
     at(beyond_share_from());
+    if (swarm_.far_count() > 0) at(near_first_.far_from());
     const Stall at_source{.source_offers = true, .refusal = context_.standstill.refusal()};
     at(now + (at_source.after() - context_.standstill.stood(now)));
     bool has_fetcher = false;

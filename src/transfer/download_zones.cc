@@ -13,6 +13,8 @@ constexpr int kSpreadWithin = 8;  // tau: from the node that fetched a chunk to 
 constexpr int kCrossWithin = 3;   // times what a chunk from there takes
 /// Times. A gateway that looks too soon has one chunk cross twice, not all.
 constexpr int kGatewaysSooner = 2;
+constexpr int kLagsFrom = 4;  // tau for a chunk
+constexpr unsigned kPacedSlack = 2;  // times: who gets half of what its limit allows does not fetch for others
 
 }  // namespace
 
@@ -23,11 +25,40 @@ void Download::take_place_in_zone(const std::vector<Holder>& holders) {
     if (zone_place_.counts(context_.near_members, ahead)) behind_gateways_ = !zone_place_.lane();
 }
 
+bool Download::whole_nearby(Instant now) const {
+    return std::ranges::any_of(swarm_.all(), [&](const auto& entry) {
+        const auto& [node, neighbour] = entry;
+        const bool whole = neighbour.answered ? neighbour.complete : swarm_.listed_complete(node);
+        return whole && is_near_source(now, node, neighbour) && !context_.peer(node).doubtful(now);
+    });
+}
+
+std::vector<Download::Choice> Download::choices_near_first(Instant now) {
+    if (swarm_.far_count() == 0 || now >= near_first_.far_from() || !whole_nearby(now)) return choices(now, sources());
+    const auto near = std::ranges::count_if(swarm_.all(), [&](const auto& entry) {
+        return !entry.second.far && entry.second.answered && useful(entry.second);
+    });
+    std::vector<Choice> peers = choices(now, near_first_.near_has_given() ? static_cast<std::size_t>(near) : SIZE_MAX);
+    std::erase_if(peers, [](const Choice& choice) { return choice.neighbour->far; });
+    if (std::ranges::none_of(peers, [](const Choice& choice) { return choice.neighbour->complete; })) {
+        near_first_.on_near_wanted(now);
+    }
+    return peers;
+}
+
+void Download::note_zone_of_chunk(Instant now, const Request& request) {
+    if (!context_.near(request.from)) return near_first_.on_far_chunk(now - request.sent);
+    const bool more = std::ranges::any_of(requests_.all(), [&](const Request& other) {
+        return other.at_peer && other.id != request.id && context_.near(other.from);
+    });
+    near_first_.on_near_chunk(now, now - request.sent, more);
+}
+
 void Download::share_with_zone(Instant now) {
     if (!opened_ || window_ > 0 || swarm_.far_count() == 0) return;
     if (now < divided_at_ + kDivideEvery && swarm_.heard_of() == divided_among_) return;
-    const Duration crossing = crossing_time();
-    const std::vector<NodeId> others = swarm_.near_downloaders(context_);
+    const Duration crossing = paced_crossing_time();
+    std::vector<NodeId> others = swarm_.near_downloaders(context_);
     const bool by_place = zone_place_.counts(context_.near_members, others.size());
     gateway_ = by_place && zone_place_.lane();
     behind_gateways_ = by_place && !gateway_;
@@ -36,7 +67,7 @@ void Download::share_with_zone(Instant now) {
         if (!by_place) {
             if (faster_alone(now, crossing)) zone_share_.widen();
         } else if (gateway_) {
-            note_late_chunks();
+            note_late_chunks(now);
         } else {
             zone_place_.on_look(have_.set_count() == abroad_.had && abroad_.chunks.has(have_.first_missing()));
         }
@@ -45,6 +76,7 @@ void Download::share_with_zone(Instant now) {
     if (by_place) {
         zone_share_.divide(digest_, grid_.count(), zone_place_.lane(), ZonePlace::kGateways);
     } else {
+        std::erase_if(others, [&](const NodeId& node) { return lags(node); });
         zone_share_.divide(digest_, grid_.count(), context_.self, others);
     }
     divided_at_ = now;
@@ -60,6 +92,13 @@ Duration Download::crossing_time() const {
     return longest;
 }
 
+Duration Download::paced_crossing_time() const {
+    const std::uint64_t rate = context_.options.receiving ? context_.options.receiving->rate() : 0;
+    if (rate == 0) return crossing_time();
+    const std::uint64_t bytes = std::uint64_t{grid_.chunk_size()} * context_.downloads * kPacedSlack;
+    return std::max<Duration>(crossing_time(), std::chrono::microseconds(bytes * 1'000'000 / rate));
+}
+
 void Download::look_abroad(Instant now) {
     abroad_ = {now, ChunkMap(grid_.count()), have_.set_count(), have_.first_missing()};
     for (const auto& [node, neighbour] : swarm_.all()) {
@@ -73,40 +112,58 @@ void Download::look_abroad(Instant now) {
 }
 
 /// All gateways fetch in order, over the same link: what this one has passed is not late for want of room there.
-void Download::note_late_chunks() {
+void Download::note_late_chunks(Instant now) {
     for (ChunkIndex i = have_.first_missing(); i < abroad_.own_front; i = have_.first_missing(i + 1)) {
-        if (abroad_.chunks.has(i) && picker_.is_open(i) && !is_near(i)) zone_share_.on_late(i);
+        if (abroad_.chunks.has(i) && picker_.is_open(i) && !is_near(now, i)) zone_share_.on_late(i);
     }
 }
 
 /// Where chunks cross quickly the link has room for one that crosses twice.
 Instant Download::beyond_share_from() const {
-    if (!gateway_ || !pacing_.measured()) return Instant::never();
-    Duration patience = context_.silent_after();
+    if (behind_gateways_ || zone_share_.fraction() == 1 || !pacing_.measured()) return Instant::never();
+    Duration quickest = Duration::max();
     for (const auto& [node, neighbour] : swarm_.all()) {
         const Peer* peer = neighbour.far ? context_.find_peer(node) : nullptr;
-        if (peer != nullptr && peer->service().count() > 0) patience = std::min(patience, peer->service() * 2);
+        if (peer != nullptr && peer->service().count() > 0) quickest = std::min(quickest, peer->service());
     }
-    return context_.standstill.from(std::max(patience, context_.silent_after() / 4));
+    const Duration silent = context_.silent_after();
+    // Where all nodes have a share they are many, and all stand when the link is full.
+    if (!gateway_ && quickest == Duration::max()) return Instant::never();
+    if (!gateway_ && quickest > context_.options.silent_after) return context_.standstill.from(quickest * 4);
+    return context_.standstill.from(std::clamp(quickest, silent / 8, silent / 2) * 2);
 }
 
-/// Its whole zone may wait for the share of a gateway that is gone. They are few, and each asks for one at a time.
+/// Its whole zone may wait for the share of one that is gone. Each asks for one chunk at a time, drawn by lot.
 bool Download::ask_beyond_share(Instant now, const std::vector<Choice>& peers, Outbox& out) {
     if (now < beyond_share_from() || asked_abroad() > 0) return false;
     for (const Choice& choice : peers) {
         if (!choice.neighbour->far) continue;
         const auto chunk = picker_.rarest(choice.neighbour->has, {0, trust_.usable_end()}, context_.rng);
-        if (!chunk || is_near(*chunk)) continue;
+        if (!chunk || is_near(now, *chunk)) continue;
         ask(now, *choice.node, *chunk, false, false, out);
         return true;
     }
     return false;
 }
 
-bool Download::is_near(ChunkIndex chunk) const {
+bool Download::lags(const NodeId& node) const {
+    const Peer* peer = context_.find_peer(node);
+    if (peer == nullptr) return false;
+    if (peer->on_probation() || requests_.stale_at(node)) return true;
+    // Its service alone may be of a blob with larger chunks.
+    const auto neighbour = swarm_.all().find(node);
+    const bool was_stale = neighbour != swarm_.all().end() && neighbour->second.was_stale;
+    return was_stale && peer->service() > pacing_.tau() * kLagsFrom;
+}
+
+bool Download::is_near_source(Instant now, const NodeId& node, const Neighbour& neighbour) const {
+    return !neighbour.far && !neighbour.offering && !goes_by_old_chain(neighbour) && !lags(node) &&
+           !context_.peer(node).quarantined(now);
+}
+
+bool Download::is_near(Instant now, ChunkIndex chunk) const {
     return std::ranges::any_of(swarm_.all(), [&](const auto& entry) {
-        const Neighbour& neighbour = entry.second;
-        return !neighbour.far && !neighbour.offering && neighbour.has.has(chunk);
+        return entry.second.has.has(chunk) && is_near_source(now, entry.first, entry.second);
     });
 }
 
@@ -117,7 +174,7 @@ bool Download::faster_alone(Instant now, Duration crossing) const {
     const auto alone = crossing.count() == 0 ? 1 : (now - abroad_.at) / crossing;
     if (have_.set_count() < abroad_.had + alone) return true;
     // Much comes, but readers wait for the share of one that is gone.
-    return first < abroad_.first_missing + alone && picker_.is_open(first) && !is_near(first);
+    return first < abroad_.first_missing + alone && picker_.is_open(first) && !is_near(now, first);
 }
 
 /// Those that seem silent, too: they may wait at the link between the zones, and others would wait behind them.
@@ -136,8 +193,18 @@ bool Download::gives(const Neighbour& neighbour, ChunkIndex chunk) const {
     return neighbour.has.has(chunk) && (!neighbour.far || window_ > 0 || zone_share_.has(chunk));
 }
 
-std::optional<ChunkIndex> Download::first_of_share(const Neighbour& far, ChunkPicker::Range range) const {
-    for (auto chunk = picker_.first(far.has, range); chunk; chunk = picker_.first(far.has, {*chunk + 1, range.end})) {
+bool Download::is_left_to_near(Instant now, ChunkIndex chunk) const {
+    return now < near_first_.far_from() && is_near(now, chunk);
+}
+
+std::optional<ChunkIndex> Download::first_of_share(Instant now, const Neighbour& far, ChunkPicker::Range range) const {
+    ChunkMap wanted = far.has;
+    if (now < near_first_.far_from()) {
+        for (const auto& [node, neighbour] : swarm_.all()) {
+            if (is_near_source(now, node, neighbour)) wanted.clear_all_of(neighbour.has);
+        }
+    }
+    for (auto chunk = picker_.first(wanted, range); chunk; chunk = picker_.first(wanted, {*chunk + 1, range.end})) {
         if (zone_share_.has(*chunk)) return chunk;
     }
     return {};

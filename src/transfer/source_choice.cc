@@ -20,7 +20,7 @@ std::optional<double> SourceChoice::cost(const Neighbour& neighbour, const Peer&
     // those that ask most, and whoever is refused has lost a turn. In a large swarm a node's offers are seconds apart.
     if (!passes_through && neighbour.offering && !(starving && quiet(now, neighbour, peer))) return {};
     if (!passes_through && neighbour.far && !room_abroad) return {};
-    const bool few = sources <= kFewSources;
+    const bool few = sources <= kFewSources && !others_to_answer;
     if (!peer.usable(now) || peer.outstanding() >= options.per_peer + (few ? outstanding : 0)) return {};
     if (stale && !few) return {};
     // Who was silent gets its next chance while there is something else to fetch meanwhile.

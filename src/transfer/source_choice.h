@@ -24,6 +24,8 @@ struct SourceChoice {
     bool starving = false;        // nothing is asked of a node that does not offer
     bool spares_fetcher = false;  // a chunk has come lately
     bool room_abroad = true;      // for one more request to another zone
+    /// Whole copies, and no chunk has come. The first to answer may be slow, and nothing is stale before a measure.
+    bool others_to_answer = false;
 
     /// Less is better; nothing for one that is not asked now. `stale`: a request to it is overdue.
     [[nodiscard]] std::optional<double> cost(const Neighbour& neighbour, const Peer& peer, bool stale) const;

@@ -26,6 +26,7 @@ struct Neighbour {
     bool offering = false;  // pull only what it offers
     bool first_hand = false;
     bool gave_chunk = false;  // that held
+    bool was_stale = false;   // a request to it
     std::vector<ChunkIndex> offered;
     Instant quiet_since;    // its last offer or map
     // The chain.

@@ -55,6 +55,7 @@ void Transfer::want(Instant now, const Digest& digest, std::optional<std::uint64
         auto& slot = impl_->downloads[digest];
         slot = std::make_unique<Download>(now, digest, impl_->context);
         download = slot.get();
+        download->limit_tag = impl_->limit_share.first_tag();
         download->set_chain(std::move(chain));
         download->start(now, out);
     }

@@ -4,6 +4,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <vector>
 
 #include "transfer/chain_server.h"
 #include "transfer/context.h"
@@ -21,6 +22,7 @@ struct Transfer::Impl {
     Seeder seeder;
     std::map<Digest, std::unique_ptr<Download>> downloads;
     std::size_t turn = 0;
+    LimitShare limit_share;
     bool held_back = false;  // a download has something to ask for, and the limit of this node lets it not
     Instant ran{};
 
@@ -38,6 +40,8 @@ struct Transfer::Impl {
     void wake_all();
     /// Shares the free places of the pipeline among the downloads.
     void fill(Instant now, Outbox& out);
+    /// The same where the limit of this node is what they share.
+    void fill_paced(Instant now, std::vector<Download*>& waiting, Outbox& out);
     bool has_room(const Download& download) const;
     /// Takes away what ended; a blob that came whole is served from now on.
     void reap(Instant now, Outbox& out);

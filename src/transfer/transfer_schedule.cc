@@ -9,6 +9,12 @@ namespace {
 /// Every download may have so many requests outstanding, whatever the others hold.
 constexpr std::size_t kEachDownload = 2;
 
+bool request_one(Instant now, Download& download, Outbox& out) {
+    download.idle = !download.request_one(now, out);
+    if (!download.idle) download.plan_wake(now);
+    return !download.idle;
+}
+
 }  // namespace
 
 Download* Transfer::Impl::find(const Digest& digest) {
@@ -57,6 +63,7 @@ void Transfer::Impl::fill(Instant now, Outbox& out) {
         if (!download->idle && !download->over()) waiting.push_back(download.get());
     }
     if (waiting.empty()) return;
+    if (const auto& pacer = context.options.receiving; pacer && pacer->limited()) return fill_paced(now, waiting, out);
     std::rotate(waiting.begin(), waiting.begin() + static_cast<std::ptrdiff_t>(turn++ % waiting.size()),
                 waiting.end());
     // The one with the least under way goes first: a place that comes free changes hands.
@@ -64,17 +71,18 @@ void Transfer::Impl::fill(Instant now, Outbox& out) {
     for (bool sent = true; sent;) {
         sent = false;
         for (Download* download : waiting) {
-            if (download->idle || !has_room(*download)) continue;
-            const Pacer* const pacer = context.options.receiving.get();
-            held_back = pacer != nullptr && !pacer->allows(now);
-            if (held_back) return;
-            if (download->request_one(now, out)) {
-                download->plan_wake(now);
-                sent = true;
-            } else {
-                download->idle = true;
-            }
+            if (!download->idle && has_room(*download) && request_one(now, *download, out)) sent = true;
         }
+    }
+}
+
+void Transfer::Impl::fill_paced(Instant now, std::vector<Download*>& waiting, Outbox& out) {
+    for (;;) {
+        std::erase_if(waiting, [&](const Download* one) { return one->idle || !has_room(*one); });
+        held_back = !waiting.empty() && !context.options.receiving->allows(now);
+        if (held_back || waiting.empty()) return;
+        Download& next = **std::ranges::min_element(waiting, {}, &Download::limit_tag);
+        if (request_one(now, next, out)) limit_share.on_asked(next.limit_tag, ChunkGrid(*next.size()).chunk_size());
     }
 }
 

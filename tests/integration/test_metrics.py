@@ -135,7 +135,7 @@ def test_bytes_between_zones_are_told_from_those_within():
     with Mesh(0, "--replicas", "1") as mesh:
         mesh.add("--zone", "rack 7")  # told to others as "rack-7"
         mesh.add("--zone", "rack 8")
-        mesh.add("--zone", "rack 8")
+        mesh.add("--zone", "rack 8", "--download-limit", "16MiB")  # so that a pause of the machine is a small part
         mesh.add()
         mesh.settle()
         data = os.urandom(20_000_000)  # chunks enough that a slow dial leaves some for each holder
@@ -150,7 +150,8 @@ def test_bytes_between_zones_are_told_from_those_within():
             equal(mesh[number].get(f"/v2/z/z/blobs/{digest}").body, data, f"the bytes at node {number}")
         check(moved(2, "in", "other") >= len(data), "the only holder is in another zone")
         equal((moved(2, "in", "same"), moved(2, "in", "none")), (0, 0), "nothing else")
-        check(moved(3, "in", "same") > 0, "the neighbour in the own zone has helped")
+        near, far = moved(3, "in", "same"), moved(3, "in", "other")
+        check(near > 2 * far, f"the copy in the own zone comes first: {near} and {far} bytes")
         check(moved(4, "in", "none") >= len(data), "a node without a zone counts none")
         # A chunk that was slow is asked for twice, and who sent it second has sent it, too.
         twice = count(mesh[3], "fastreg_chunk_hedged_total{}") * CHUNK

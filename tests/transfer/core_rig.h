@@ -22,9 +22,9 @@ inline NodeId node(unsigned n) {
 
 /// One core, its store, and what it asked for.
 struct CoreRig {
-    explicit CoreRig(ChunkIndex chunks = 16)
+    explicit CoreRig(ChunkIndex chunks = 16, const Options& options = {})
         : grid(std::uint64_t{chunks} * (chunks <= 1024 ? kChunkSizeMin : kChunkSizeMax)),
-          core(node(200), "z", Options{}, store, Rng(1)) {
+          core(node(200), "z", options, store, Rng(1)) {
         digest.value[0] = std::byte{1};
         Bytes links((grid.count() - 1) * 32);
         for (std::size_t i = 0; i < links.size(); ++i) links[i] = static_cast<std::byte>(i / 32);

@@ -29,6 +29,8 @@ TEST_CASE("a neighbour is asked for two chunks at a time, and for all when there
     CHECK_FALSE(one.cost());
     one.choice.sources = 2;
     CHECK(one.cost());
+    one.choice.others_to_answer = true;  // the first to answer was slow, had the whole pipeline, and held up the start
+    CHECK_FALSE(one.cost());
 }
 
 TEST_CASE("one with an overdue request is not asked; for want of others it is, last") {

@@ -29,7 +29,12 @@ SwarmSim::SwarmSim(SimOptions options)
         node->linked.resize(options_.nodes + 1);
         node->have = ChunkMap(grid_.count(), node->complete);
         const std::string zone = std::to_string(zone_of(n));
-        node->core = std::make_unique<Transfer>(id(n), zone, options_.options, *node, rng_.fork());
+        Options own = options_.options;
+        if (options_.download_limit != 0) {
+            own.receiving = std::make_shared<Pacer>();
+            own.receiving->set_rate(options_.download_limit);
+        }
+        node->core = std::make_unique<Transfer>(id(n), zone, own, *node, rng_.fork());
         const std::size_t members = options_.zones > 1 ? 1 + options_.nodes + options_.idle_members : 0;
         for (std::size_t other = 0, near = 0; other < members; ++other) {
             if (zone_of(other) == zone_of(n) && ++near > kNearMembersTold) continue;

@@ -34,6 +34,7 @@ struct SimOptions {
     Duration start_spread = 1ms;
     Duration head_start{};  // of node 1
     Options options{};
+    std::uint64_t download_limit = 0;  // bytes a second, of each node; 0: that of `options`, which all share
     /// What a node's kernel takes for each peer before it is sent: a chunk in there counts as served.
     std::uint64_t socket_buffer = 0;  // bytes, of chunks of kChunkSizeMin
     bool names_downloaders = true;  // the directory does, besides complete holders

@@ -1,0 +1,96 @@
+// What the own zone has does not cross again, unless those that have it there are slow or silent.
+#include "transfer/near_first.h"
+
+#include <doctest/doctest.h>
+
+#include "swarm_sim.h"
+
+using namespace fastreg;
+using namespace fastreg::transfer;
+
+namespace {
+
+/// All even nodes have the blob; the odd ones are in another zone. Links of 20 Mbit/s.
+struct BesideFullZone : SwarmSim {
+    explicit BesideFullZone(std::size_t nodes, std::uint64_t limit = 0) : SwarmSim(options_for(nodes, limit)) {
+        for (std::size_t n = 2; n <= nodes; n += 2) make_complete(n);
+    }
+    static SimOptions options_for(std::size_t nodes, std::uint64_t limit) {
+        SimOptions options;
+        options.nodes = nodes;
+        options.blob_time = 13s;
+        options.download_limit = limit;
+        options.zones = 2;
+        options.zone_link = 4;
+        return options;
+    }
+};
+
+}  // namespace
+
+TEST_CASE("another zone is probed ever more seldom, and asked when the own takes four times as long") {
+    const Instant began{1'000'000'000};
+    NearFirst rule;
+    rule.on_near_wanted(began);
+    CHECK(rule.far_from() == began + 50ms);
+    rule.on_far_asked(began + 200ms);
+    CHECK(rule.far_from() == began + 600ms);  // should neither answer
+    rule.on_far_chunk(10ms);
+    rule.on_near_chunk(began + 300ms, 40ms, false);
+    CHECK(rule.far_from() == began + 1s);
+    rule.on_near_wanted(began + 400ms);
+    CHECK(rule.far_from() == began + 440ms);
+    rule.on_near_chunk(began + 450ms, 50ms, false);
+    CHECK(rule.far_from() == began);
+}
+
+TEST_CASE("a node takes a blob from the one copy in its zone, and not from three in another") {
+    // Three quarters of it crossed.
+    BesideFullZone sim(4);
+    sim.make_complete(3);
+    sim.add_reader(1);
+    SUBCASE("to keep it") {}
+    SUBCASE("with a full disk") { sim.fault(1).disk_full = sim.now() + 200ms; }
+    sim.run(60s);
+    REQUIRE(sim.outcome(1).completed);
+    CHECK(sim.crossed() < 0.03);
+    CHECK(sim.outcome(1).took < sim.bound() * 1.05);
+}
+
+TEST_CASE("the copy in the own zone holds up nobody") {
+    BesideFullZone sim(4);
+    sim.make_complete(3);
+    SUBCASE("at a hundredth of the speed") { sim.fault(3).uplink = 0.01; }
+    SUBCASE("silent") { sim.fault(3).silent = true; }
+    SUBCASE("with a byte now and then") { sim.fault(3).trickles = true; }
+    SUBCASE("without the last chunk") { sim.fault(3).withholds_last = true; }
+    SUBCASE("stopped before") { sim.fault(3).stops = sim.now(); }
+    SUBCASE("stopped half way") { sim.fault(3).stops = sim.now() + 6s; }
+    sim.run(60s);
+    REQUIRE(sim.outcome(1).completed);
+    CHECK(sim.outcome(1).stall < 500ms);
+    CHECK(sim.outcome(1).took < sim.bound() * 1.05);
+}
+
+TEST_CASE("a zone does not stand still for the share of one of its nodes") {
+    // It stood for up to 4 s.
+    BesideFullZone sim(15);
+    for (std::size_t n = 1; n <= 15; n += 2) sim.add_reader(n);
+    SUBCASE("they come one after the other") {
+        for (std::size_t n = 1; n <= 15; n += 2) sim.fault(n).late = 2s * (n - 1);
+    }
+    SUBCASE("one stops") { sim.fault(3).stops = sim.now() + 4s; }
+    SUBCASE("one is slow") { sim.fault(3).uplink = 0.01; }
+    sim.run(100s);
+    CHECK(sim.ratios().unfinished == 0);
+    CHECK(sim.crossed() < 1.3);
+    for (std::size_t n = 1; n <= 15; n += 2) CHECK(sim.outcome(n).stall < 500ms);
+}
+
+TEST_CASE("nodes that their own limit holds back do not each fetch the blob from the other zone") {
+    // Alone seemed quicker to all of them: it crossed seven times.
+    BesideFullZone sim(15, 400'000);
+    sim.run(100s);
+    CHECK(sim.ratios().unfinished == 0);
+    CHECK(sim.crossed() < 1.2);
+}
