@@ -151,7 +151,7 @@ def test_bytes_between_zones_are_told_from_those_within():
         check(moved(2, "in", "other") >= len(data), "the only holder is in another zone")
         equal((moved(2, "in", "same"), moved(2, "in", "none")), (0, 0), "nothing else")
         near, far = moved(3, "in", "same"), moved(3, "in", "other")
-        check(near > 2 * far, f"the copy in the own zone comes first: {near} and {far} bytes")
+        check(near > 4 * far, f"the copy in the own zone comes first: {near} and {far} bytes")
         check(moved(4, "in", "none") >= len(data), "a node without a zone counts none")
         # A chunk that was slow is asked for twice, and who sent it second has sent it, too.
         twice = count(mesh[3], "fastreg_chunk_hedged_total{}") * CHUNK

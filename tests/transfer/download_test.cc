@@ -388,11 +388,11 @@ TEST_CASE("a download tells whom it asked, what they said, how fast it is, and w
     REQUIRE(view.awaited);  // nobody reads, as in a preheat
     CHECK_FALSE(view.awaited->by_reader);
     CHECK(view.awaited->chunk == rig.all<FetchChunk>().front().chunk);
-    rig.core.add_reader(rig.now, rig.digest, 1, 3 * kChunkSizeMin, 5 * kChunkSizeMin, rig.out);
+    rig.core.add_reader(rig.now, rig.digest, 1, kChunkSizeMin, 5 * kChunkSizeMin, rig.out);
     rig.now = rig.now + 100ms;
     view = *rig.core.explain(rig.now, rig.digest);
     REQUIRE(view.awaited);
-    CHECK(view.awaited->chunk == 3);
+    CHECK(view.awaited->chunk == 1);
     CHECK(view.awaited->asked_of == std::vector{node(1)});
     CHECK(view.awaited->asked == 100ms);
     rig.core.drop_reader(rig.now, rig.digest, 1, rig.out);
