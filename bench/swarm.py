@@ -36,7 +36,7 @@ class Blob(collections.namedtuple("Blob", "url digest data")):
             return cls(f"{url}/v2/{repository}/blobs/{digest}", digest, f.read())
 
 
-def neighbours_max():
+def arp_entries_max():
     """Entries of the kernel's ARP table; its default where that cannot be seen, as in a container."""
     path = pathlib.Path("/proc/sys/net/ipv4/neigh/default/gc_thresh3")
     return int(path.read_text()) if path.exists() else 1024
@@ -97,10 +97,10 @@ class Swarm:
             for ns, device in ((host, "eth0"), (bridge, port)):
                 self.shape(ns, device, rate)
         self.bridge = bridge
-        if len(self.hosts) ** 2 > neighbours_max() // 2:
-            self._fix_neighbours()
+        if len(self.hosts) ** 2 > arp_entries_max() // 2:
+            self._fill_arp_tables()
 
-    def _fix_neighbours(self):
+    def _fill_arp_tables(self):
         """All namespaces share one ARP table, and a full one drops packets. Permanent entries do not count there."""
         macs = [rig.run("ip", "-br", "link", "show", "eth0", ns=host).split()[2] for host in self.hosts]
         lines = "".join(f"neigh replace {self.address(number)} lladdr {mac} dev eth0 nud permanent\n"

@@ -104,6 +104,7 @@ bool Download::request_one(Instant now, Outbox& out) {
     for (const Ask kind : order.kinds()) {
         if (asks(kind)) return true;
     }
+    // Else a chunk that is left to a near node which cannot be asked would wait for the next probe.
     if (window_ == 0 && requests_.all().empty() && swarm_.far_count() > 0) near_first_.on_near_wanted(now);
     return false;
 }

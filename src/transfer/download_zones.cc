@@ -13,6 +13,7 @@ constexpr int kSpreadWithin = 8;  // tau: from the node that fetched a chunk to 
 constexpr int kCrossWithin = 3;   // times what a chunk from there takes
 /// Times. A gateway that looks too soon has one chunk cross twice, not all.
 constexpr int kGatewaysSooner = 2;
+constexpr std::size_t kManySources = SIZE_MAX;  // none of them gets a whole pipeline
 constexpr int kLagsFrom = 4;  // tau for a chunk
 constexpr unsigned kPacedSlack = 2;  // times: who gets half of what its limit allows does not fetch for others
 
@@ -38,7 +39,8 @@ std::vector<Download::Choice> Download::choices_near_first(Instant now) {
     const auto near = std::ranges::count_if(swarm_.all(), [&](const auto& entry) {
         return !entry.second.far && entry.second.answered && useful(entry.second);
     });
-    std::vector<Choice> peers = choices(now, near_first_.near_has_given() ? static_cast<std::size_t>(near) : SIZE_MAX);
+    const std::size_t source_count = near_first_.near_has_given() ? static_cast<std::size_t>(near) : kManySources;
+    std::vector<Choice> peers = choices(now, source_count);
     std::erase_if(peers, [](const Choice& choice) { return choice.neighbour->far; });
     if (std::ranges::none_of(peers, [](const Choice& choice) { return choice.neighbour->complete; })) {
         near_first_.on_near_wanted(now);

@@ -9,7 +9,7 @@ namespace {
 /// Every download may have so many requests outstanding, whatever the others hold.
 constexpr std::size_t kEachDownload = 2;
 
-bool request_one(Instant now, Download& download, Outbox& out) {
+bool ask_or_idle(Instant now, Download& download, Outbox& out) {
     download.idle = !download.request_one(now, out);
     if (!download.idle) download.plan_wake(now);
     return !download.idle;
@@ -71,7 +71,7 @@ void Transfer::Impl::fill(Instant now, Outbox& out) {
     for (bool sent = true; sent;) {
         sent = false;
         for (Download* download : waiting) {
-            if (!download->idle && has_room(*download) && request_one(now, *download, out)) sent = true;
+            if (!download->idle && has_room(*download) && ask_or_idle(now, *download, out)) sent = true;
         }
     }
 }
@@ -82,7 +82,7 @@ void Transfer::Impl::fill_paced(Instant now, std::vector<Download*>& waiting, Ou
         held_back = !waiting.empty() && !context.options.receiving->allows(now);
         if (held_back || waiting.empty()) return;
         Download& next = **std::ranges::min_element(waiting, {}, &Download::limit_tag);
-        if (request_one(now, next, out)) limit_share.on_asked(next.limit_tag, ChunkGrid(*next.size()).chunk_size());
+        if (ask_or_idle(now, next, out)) limit_share.on_asked(next.limit_tag, ChunkGrid(*next.size()).chunk_size());
     }
 }
 
