@@ -4,6 +4,11 @@
 
 namespace fastreg::gossip {
 
+bool is_name(const Endpoint& place) {
+    return place.host.find_first_not_of("0123456789.") != std::string::npos &&
+           place.host.find(':') == std::string::npos;
+}
+
 void Joiner::set_seeds(std::vector<Endpoint> seeds) {
     if (seeds.size() > options_.seeds_max) seeds.resize(options_.seeds_max);
     seeds_ = std::move(seeds);
@@ -22,6 +27,7 @@ void Joiner::set_hints(std::vector<Endpoint> hints) {
 
 void Joiner::begin(Instant now, Rng& rng) {
     pause_ = options_.join_retry;
+    early_turns_ = 0;
     const auto span = static_cast<std::uint64_t>(options_.join_jitter.count());
     at_ = now + Duration{static_cast<std::int64_t>(rng.below(span + 1))};
 }
@@ -54,6 +60,11 @@ std::vector<Endpoint> Joiner::turn(Instant now, bool alone, Rng& rng) {
         hints_.pop_back();
     }
     return places;
+}
+
+void Joiner::on_few_met(Instant now) {
+    if (early_turns_ >= options_.island_turns || std::ranges::none_of(seeds_, is_name)) return;
+    at_ = now + options_.join_retry * (1U << early_turns_++);
 }
 
 }  // namespace fastreg::gossip

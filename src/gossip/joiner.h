@@ -12,6 +12,9 @@
 
 namespace fastreg::gossip {
 
+/// A DNS name, which may lead to another member each time.
+[[nodiscard]] bool is_name(const Endpoint& place);
+
 class Joiner {
   public:
     explicit Joiner(const Options& options) : options_(options) {}
@@ -28,6 +31,9 @@ class Joiner {
     [[nodiscard]] Instant next_deadline() const { return at_; }
     /// Whom to dial now, and when to come back. `alone`: nobody is known yet.
     [[nodiscard]] std::vector<Endpoint> turn(Instant now, bool alone, Rng& rng);
+    /// After a turn in a small mesh. Nodes that start together behind one name may have drawn only each other, and be
+    /// an island: the next few turns come soon.
+    void on_few_met(Instant now);
 
   private:
     Options options_;
@@ -36,6 +42,7 @@ class Joiner {
     std::set<Endpoint> own_;
     Instant at_ = Instant::never();
     Duration pause_{};
+    unsigned early_turns_ = 0;  // since begin()
 };
 
 }  // namespace fastreg::gossip

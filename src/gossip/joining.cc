@@ -24,6 +24,7 @@ void Gossip::Core::join_turn(Instant now, Outbox& out) {
     for (const Endpoint& place : joiner_.turn(now, alone, rng_)) {
         send_join(NodeId{}, place, alone || now < joining_until_, out);
     }
+    if (!alone && table_.reachable().size() < options_.island_max) joiner_.on_few_met(now);
 }
 
 void Gossip::Core::send_join(NodeId to, const Endpoint& address, bool all, Outbox& out) {

@@ -47,6 +47,8 @@ struct Options {
     std::size_t join_parallel = 3;          // seeds dialled at a time
     std::size_t join_reply_members = 64;    // of at most wire::kJoinReplyMembersMax
     std::size_t join_replies_per_second = 128;  // above it: only whom to ask
+    std::size_t island_max = 16;            // who knows fewer others asks a DNS name again soon,
+    unsigned island_turns = 3;              // so often; five nodes stay apart in one turn of 128
     Duration seed_redial_min = 30s;         // one seed, for ever: heals a split
     Duration seed_redial_max = 60s;
     Duration dead_redial = 30s;             // one dead member with p = dead / alive (serf)

@@ -205,9 +205,7 @@ void Gossip::Core::on_send_failed(Instant now, NodeId to, const Endpoint& addres
 void Gossip::Core::on_wrong_peer(Instant now, NodeId expected, const Endpoint& address, NodeId found,
                                  Outbox& out) {
     // A name may lead to somebody else the next time; a number does not.
-    const bool numeric = address.host.find_first_not_of("0123456789.") == std::string::npos ||
-                         address.host.find(':') != std::string::npos;
-    if (found == table_.self().id && numeric) joiner_.skip(address);
+    if (found == table_.self().id && !is_name(address)) joiner_.skip(address);
     if (expected == table_.self().id && found != expected) on_later_life_missing(now, address, true, out);
     if (!expected.known() || found == expected || expected == table_.self().id) return;
     const Member* old = table_.find(expected);

@@ -69,7 +69,8 @@ class ControlMesh {
         Duration handshake_timeout = 2s;
         Duration outbound_idle = 60s;
         Duration inbound_idle = 300s;
-        Duration name_holds = 10s;  // a frame for a DNS name takes the link made by it; later it is resolved anew
+        /// A frame for a DNS name takes the link made by it; later it is resolved anew. Less than between two joins.
+        Duration name_holds = 500ms;
     };
 
     ControlMesh(uv::Loop& loop, Options options, ControlHandler& handler);

@@ -98,6 +98,22 @@ TEST_CASE("a seed is dialled in each turn, however many peers of the run before 
     }
 }
 
+TEST_CASE("in a small mesh a name is asked three more times soon, and an address is not") {
+    for (const std::string host : {"seeds.example", "10.0.0.1", "fe80::1"}) {
+        CAPTURE(host);
+        Joiner joiner{Options{}};
+        Rng rng(1);
+        joiner.set_seeds({{host, 1}});
+        joiner.begin(Instant{0}, rng);
+        std::size_t dials = 0;
+        for (Instant now = joiner.next_deadline(); now < Instant{0} + 30s; now = joiner.next_deadline()) {
+            dials += joiner.turn(now, false, rng).size();
+            joiner.on_few_met(now);
+        }
+        CHECK(dials == (host == "seeds.example" ? 4 : 1));
+    }
+}
+
 TEST_CASE("every seed that a configuration may hold is dialled, and no more peers of the run before than are kept") {
     // A list of all nodes is a usual configuration; the ones at its end may be those that are left.
     Joiner joiner{Options{}};

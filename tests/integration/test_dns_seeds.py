@@ -58,20 +58,37 @@ def test_a_name_leads_to_oneself_to_nobody_and_to_the_mesh():
         equal(mesh[5].get(f"/v2/a/b/blobs/{digest}").body, b"through any of them", "a pull")
 
 
+def two_pairs(mesh):
+    """Two meshes of two, for each of which NAME leads to its own. Returns the names and the addresses of both."""
+    key_of(mesh)
+    [port] = free_ports(1)
+    halves = [[f"127.0.0.{half}{i}" for i in range(2)] for half in (1, 2)]
+    names = [Names(mesh, *half) for half in halves]
+    for half, known in zip(halves, names):
+        for address in half:
+            start(mesh, known, port, address, "--join", f"{NAME}:{port}")
+    for node in mesh.nodes:
+        sees(node, 2)
+    return names, halves
+
+
+def test_nodes_that_drew_only_each_other_at_their_start_ask_again_soon():
+    """They were an island, with tags of its own, for 30 to 60 s."""
+    with Mesh(0) as mesh:
+        names, halves = two_pairs(mesh)
+        time.sleep(2)  # the turn that each had planned while it was alone
+        for known, other in zip(names, reversed(halves)):
+            known.lead_to(*other)
+        for node in mesh.nodes:
+            sees(node, 4, 20)
+
+
 def test_two_meshes_meet_by_a_name_that_leads_to_both():
     """They never met: neither has members of the other to dial. Each node asks a seed now and then for ever, and a name
     is resolved anew each time."""
     with Mesh(0) as mesh:
-        key_of(mesh)
-        [port] = free_ports(1)
-        halves = [[f"127.0.0.{half}{i}" for i in range(2)] for half in (1, 2)]
-        names = [Names(mesh, *half) for half in halves]
-        for half, known in zip(halves, names):
-            for address in half:
-                start(mesh, known, port, address, "--join", f"{NAME}:{port}")
-        for node in mesh.nodes:
-            sees(node, 2)
-        time.sleep(8)  # what a node asks while it is alone is over: what comes now comes for ever
+        names, halves = two_pairs(mesh)
+        time.sleep(10)  # what a node asks after its start is over: what comes now comes for ever
         for half, known in zip(halves, names):
             known.lead_to(*half, *(a for other in halves if other is not half for a in other))
         # A turn comes every 30 to 60 s, and half of the addresses are across.
