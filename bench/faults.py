@@ -39,6 +39,11 @@ class Fault:
         count = max(1, self.mesh.count // 4)
         return set(range(1, self.mesh.count + 1, self.mesh.count // count)[:count])
 
+    def aim_at_copies(self, copies):
+        """Instead of downloaders. Those but the source are the last hosts."""
+        count = min(len(self.lost), max(1, copies // 4))
+        self.lost = set(range(self.mesh.count, self.mesh.count - count, -1))
+
     def prepare(self, work):
         """Before the clients begin, who will ask for that."""
 
@@ -150,7 +155,7 @@ class Fault:
         if not struck:
             raise NoEffect("the fan-out was over before the fault")
         self.retried = sum(clients[number - 1].retried for number in living)
-        return self.lost
+        return {number for number in self.lost if number <= len(clients)}
 
     def words(self):
         worst, behind = max(self.stalls.longest.values()), max(self.stalls.behind.values())
@@ -468,3 +473,4 @@ TRANSIENT = {"flap": Flap}
 SINGLE_LIARS = {"mute": Mute, "trickle": Trickle, "withhold": Withhold, "forge": Forge, "fetcher-mute": MuteFetcher}
 # Where the source is a registry.
 OF_A_REGISTRY = {"fetcher": Fetcher, "fetcher-stop": StoppedFetcher, "fetcher-cut": CutFetcher}
+OF_COPIES = ("kill", "stop", "cut", "slow")  # that can befall a node which has the blob from the start

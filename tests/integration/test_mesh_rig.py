@@ -74,9 +74,10 @@ def test_every_system_brings_the_blob_over_the_same_links():
 
 def test_with_more_copies_at_the_start_the_source_sends_a_part():
     """There was one copy whatever was asked for, and the source sent all of it."""
-    rig = start("--rate", "8", "--size", "4", "--copies", "3")
+    rig = start("--rate", "8", "--size", "4", "--copies", "3", "--fault", "stop", "--at", "0.6")
     said = rig.communicate(timeout=120 * PATIENCE)[0]
     equal(rig.returncode, 0, said)
+    check("stop 1;" in said, f"one of the copies has stopped: {said}")
     sent = float(re.search(r"^fastreg(?: +\S+){3} +(\S+)", said, re.M)[1])
     check(sent < 1, said)
 
