@@ -195,6 +195,8 @@ class Download {
     bool ask_window(Instant now, const std::vector<Choice>& peers, Outbox& out);
     bool ask_next(Instant now, const std::vector<Choice>& peers, Outbox& out);
     [[nodiscard]] bool in_order() const;
+    /// See SourceChoice.
+    [[nodiscard]] std::optional<Duration> offer_takes() const;
 
     // download_zones.cc
     void take_place_in_zone(const std::vector<Holder>& holders);
@@ -213,8 +215,6 @@ class Download {
     /// Never, but for one that has a share, and has had a chunk.
     [[nodiscard]] Instant beyond_share_from() const;
     bool ask_beyond_share(Instant now, const std::vector<Choice>& peers, Outbox& out);
-    /// It is silent, or much slower than the others.
-    [[nodiscard]] bool lags(const NodeId& node) const;
     /// It is in the own zone, and can be counted on for what it has.
     [[nodiscard]] bool is_near_source(Instant now, const NodeId& node, const Neighbour& neighbour) const;
     /// One of those has it.
@@ -250,6 +250,10 @@ class Download {
 
     // download_slow.cc
     void mark_stale(Instant now);
+    /// It is silent, or much slower than the others.
+    [[nodiscard]] bool lags(const NodeId& node) const;
+    /// It is asked for, and only of nodes that lag.
+    [[nodiscard]] bool is_held_up(ChunkIndex chunk) const;
     bool ask_endgame(Instant now, const std::vector<Choice>& peers, Outbox& out);
     void hedge(Instant now, Outbox& out);
     [[nodiscard]] bool is_in_doubt(const Request& request) const;

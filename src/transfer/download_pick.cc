@@ -26,6 +26,16 @@ bool Download::in_order() const {
     });
 }
 
+std::optional<Duration> Download::offer_takes() const {
+    std::optional<Duration> least;
+    for (const auto& [node, neighbour] : swarm_.all()) {
+        if (!neighbour.offering) continue;
+        if (!least) least = Duration::max();
+        if (const Duration took = context_.peer(node).service(); took.count() > 0) least = std::min(*least, took);
+    }
+    return least;
+}
+
 std::vector<Download::Choice> Download::choices(Instant now, std::size_t source_count) {
     const bool starving = std::ranges::none_of(requests_.all(), [&](const Request& request) {
         const Neighbour* source = swarm_.find(request.from);
@@ -44,7 +54,8 @@ std::vector<Download::Choice> Download::choices(Instant now, std::size_t source_
                               .starving = starving,
                               .spares_fetcher = pacing_.measured() && now < stored_at_ + context_.silent_after() / 2,
                               .room_abroad = swarm_.far_count() == 0 || room_abroad(),
-                              .others_to_answer = others_to_answer};
+                              .others_to_answer = others_to_answer,
+                              .offer_takes = offer_takes()};
     std::vector<Choice> peers;
     for (auto& [node, neighbour] : swarm_.all()) {
         if (!neighbour.answered || neighbour.has.set_count() == 0 || goes_by_old_chain(neighbour)) continue;
@@ -119,13 +130,14 @@ bool Download::take_offer(Instant now, Outbox& out) {
                 continue;
             }
             // Another one that is asked for it may refuse.
-            if (!picker_.is_open(chunk) || !trust_.usable(chunk) || !context_.peer(node).usable(now)) {
+            const bool again = !picker_.is_open(chunk);
+            if ((again && !is_held_up(chunk)) || !trust_.usable(chunk) || !context_.peer(node).usable(now)) {
                 ++it;
                 continue;
             }
             offered.erase(it);
             compare_chains(node, neighbour, chunk, out);
-            Request& request = ask(now, node, chunk, false, false, out);
+            Request& request = ask(now, node, chunk, false, again, out);
             request.offered = true;
             // One of them has a place among our own requests. More would leave none to ask other nodes, and nodes that
             // ask each other nothing each get the whole blob from its source.

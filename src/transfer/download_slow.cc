@@ -9,6 +9,7 @@ namespace fastreg::transfer {
 namespace {
 
 constexpr int kStaleAfter = 4;  // tau
+constexpr int kLagsFrom = 4;    // tau for a chunk
 
 }  // namespace
 
@@ -21,6 +22,22 @@ void Download::mark_stale(Instant now) {
         if (Neighbour* source = swarm_.find(request.from)) source->was_stale = true;
         Requests::uncount(context_, request);
     }
+}
+
+bool Download::lags(const NodeId& node) const {
+    const Peer* peer = context_.find_peer(node);
+    if (peer == nullptr) return false;
+    if (peer->on_probation() || requests_.stale_at(node)) return true;
+    // Its service alone may be of a blob with larger chunks.
+    const auto neighbour = swarm_.all().find(node);
+    const bool was_stale = neighbour != swarm_.all().end() && neighbour->second.was_stale;
+    return was_stale && peer->service() > pacing_.tau() * kLagsFrom;
+}
+
+bool Download::is_held_up(ChunkIndex chunk) const {
+    return requests_.copies(chunk) > 0 && std::ranges::all_of(requests_.all(), [&](const Request& request) {
+        return request.chunk != chunk || (request.at_peer && lags(request.from));
+    });
 }
 
 void Download::on_node_silent(Instant now, const NodeId& node, Outbox&) {

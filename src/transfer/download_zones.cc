@@ -14,7 +14,6 @@ constexpr int kCrossWithin = 3;   // times what a chunk from there takes
 /// Times. A gateway that looks too soon has one chunk cross twice, not all.
 constexpr int kGatewaysSooner = 2;
 constexpr std::size_t kManySources = SIZE_MAX;  // none of them gets a whole pipeline
-constexpr int kLagsFrom = 4;  // tau for a chunk
 constexpr unsigned kPacedSlack = 2;  // times: who gets half of what its limit allows does not fetch for others
 
 }  // namespace
@@ -146,16 +145,6 @@ bool Download::ask_beyond_share(Instant now, const std::vector<Choice>& peers, O
         return true;
     }
     return false;
-}
-
-bool Download::lags(const NodeId& node) const {
-    const Peer* peer = context_.find_peer(node);
-    if (peer == nullptr) return false;
-    if (peer->on_probation() || requests_.stale_at(node)) return true;
-    // Its service alone may be of a blob with larger chunks.
-    const auto neighbour = swarm_.all().find(node);
-    const bool was_stale = neighbour != swarm_.all().end() && neighbour->second.was_stale;
-    return was_stale && peer->service() > pacing_.tau() * kLagsFrom;
 }
 
 bool Download::is_near_source(Instant now, const NodeId& node, const Neighbour& neighbour) const {

@@ -1,33 +1,41 @@
 // Which of the nodes that download from a first source gets the next offer: they take turns, and this says whether one
-// takes its own. The rules are in docs/PROTOCOL.md, "First source". A value.
+// takes its own. The rules are in docs/PROTOCOL.md, "First source"; their reasons in docs/decisions/0056. A value.
 #pragma once
 
-#include <algorithm>
 #include <cstddef>
+#include <span>
+
+#include "base/instant.h"
 
 namespace fastreg::transfer {
 
-struct OfferTurn {
-    std::size_t places = 1;   // offers that may wait for their chunk, to all nodes together
-    std::size_t nodes = 1;    // that download
-    bool any_speaks = false;  // one of them wants offers and is not `mute`
-
-    /// Of one of them.
+class OfferTurn {
+  public:
+    /// One that downloads.
     struct Node {
-        std::size_t open = 0;   // offers that it was not sent yet
-        bool takes = true;      // it keeps the blob, by the true chain, and has let no offer lapse in the last second
-        bool mute = false;      // it has said nothing since an offer that lapsed
-        bool passes_on = true;  // as far as is known (keepers.h)
+        std::size_t open = 0;    // offers that it was not sent yet
+        std::size_t unsaid = 0;  // those, and the ones that were sent, until it says that it has the chunk
+        bool wants = true;       // it keeps the blob
+        bool takes = true;       // by the true chain, and has let no offer lapse in the last second
+        bool mute = false;       // it has said nothing since an offer that lapsed
+        bool passes_on = true;   // as far as is known (keepers.h)
+        Duration took{};         // its last offer, until it had the chunk; zero before the first
+        Duration quiet{};        // since its last word
     };
     enum class Is { now, if_nobody_else, left_out };
 
-    [[nodiscard]] Is of(const Node& node) const {
-        if (!node.takes || node.open >= std::max<std::size_t>(1, places / nodes)) return Is::left_out;
-        // Each offer to one that has stopped holds a place until it lapses. A dozen such would hold all places, and the
-        // longer, the more slowly chunks leave.
-        if (node.mute && any_speaks) return Is::left_out;
-        return node.passes_on ? Is::now : Is::if_nobody_else;
-    }
+    /// `places`: offers that may wait for their chunk, to all of `nodes` together.
+    OfferTurn(std::size_t places, std::span<const Node> nodes);
+
+    [[nodiscard]] Is of(const Node& node) const;
+
+    /// Offers for each place: one waits, and the chunks of two fill the way to the node and back.
+    static constexpr std::size_t kUnsaidEach = 3;
+
+  private:
+    std::size_t open_max_ = 1;  // of one node
+    std::size_t unsaid_max_ = 1;
+    bool any_speaks_ = false;
 };
 
 }  // namespace fastreg::transfer

@@ -15,6 +15,7 @@
 #include "transfer/context.h"
 #include "transfer/first_copies.h"
 #include "transfer/offer_pace.h"
+#include "transfer/offer_turn.h"
 #include "transfer/swarm.h"
 
 namespace fastreg::transfer {
@@ -70,6 +71,7 @@ class Seeder {
         std::size_t open = 0;      // offers to it that it was not sent yet
         Instant offer_from{};      // it let an offer lapse
         Instant seen;
+        Duration took{};        // its last offer, until it had the chunk
         bool declined = false;  // it keeps nothing, and takes no offers
         bool deceived = false;  // what it says that it has is of a chain that the registry has refuted
         bool mute = false;      // it has said nothing since an offer that lapsed
@@ -138,7 +140,10 @@ class Seeder {
     [[nodiscard]] std::size_t open_offers() const;
     [[nodiscard]] bool may_offer(Instant now, const Seed& seed) const;
     [[nodiscard]] bool passes_on(Instant now, const NodeId& node) const;
-    [[nodiscard]] std::map<NodeId, Leech>::iterator next_leech(Instant now, Seed& seed) const;
+    [[nodiscard]] OfferTurn::Node standing_of(Instant now, const Seed& seed, const NodeId& node,
+                                              const Leech& leech) const;
+    [[nodiscard]] OfferTurn turn_of(Instant now, const Seed& seed) const;
+    [[nodiscard]] std::map<NodeId, Leech>::iterator next_leech(Instant now, Seed& seed, const OfferTurn& turn) const;
     static void open_offer(Instant now, Seed& seed, const NodeId& to, Leech& leech, ChunkIndex chunk, bool asked);
     static Asked give_spare_copy(Instant now, Seed& seed, const NodeId& to, Leech& leech, ChunkIndex chunk);
     /// False when no neighbour can be offered anything now.

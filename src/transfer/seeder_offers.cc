@@ -2,7 +2,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "transfer/offer_turn.h"
 #include "transfer/seeder.h"
 #include "transfer/unoffered.h"
 
@@ -10,8 +9,6 @@ namespace fastreg::transfer {
 namespace {
 
 constexpr ChunkIndex kWorthOffering = 8;  // chunks
-/// Offers whose chunk the kernel has, for each one that waits for it: they fill the way to the node and back.
-constexpr std::size_t kOnTheWay = 2;
 /// More offers that wait. With the usual 4 they leave 2 of the 8 upload slots to readers of other, small blobs.
 constexpr std::size_t kForSeveralBlobs = 2;
 
@@ -97,7 +94,7 @@ bool Seeder::may_offer(Instant now, const Seed& seed) const {
             if (!offer.served && !offer.ignored && now < offer.since + slow) ++waiting;
         }
     }
-    return waiting < most && open_offers() < most * (1 + kOnTheWay);
+    return waiting < most && open_offers() < most * OfferTurn::kUnsaidEach;
 }
 
 /// As far as is known here: from earlier offers, or from this node's own requests to it in the last minute.
@@ -107,18 +104,30 @@ bool Seeder::passes_on(Instant now, const NodeId& node) const {
     return !failed_here && !keepers_.contains(node);
 }
 
-std::map<NodeId, Seeder::Leech>::iterator Seeder::next_leech(Instant now, Seed& seed) const {
-    const auto speaks = [](const auto& entry) { return !entry.second.declined && !entry.second.mute; };
-    const OfferTurn turn{offers_that_wait(seed), seed.leeches.size(), std::ranges::any_of(seed.leeches, speaks)};
+OfferTurn::Node Seeder::standing_of(Instant now, const Seed& seed, const NodeId& node, const Leech& leech) const {
+    return {.open = leech.open,
+            .unsaid = static_cast<std::size_t>(std::ranges::count(seed.open, node, &OpenOffer::to)),
+            .wants = !leech.declined,
+            .takes = !leech.deceived && now >= leech.offer_from,
+            .mute = leech.mute,
+            .passes_on = passes_on(now, node),
+            .took = leech.took,
+            .quiet = now - leech.seen};
+}
+
+OfferTurn Seeder::turn_of(Instant now, const Seed& seed) const {
+    std::vector<OfferTurn::Node> nodes;
+    nodes.reserve(seed.leeches.size());
+    for (const auto& [node, leech] : seed.leeches) nodes.push_back(standing_of(now, seed, node, leech));
+    return {offers_that_wait(seed), nodes};
+}
+
+std::map<NodeId, Seeder::Leech>::iterator Seeder::next_leech(Instant now, Seed& seed, const OfferTurn& turn) const {
     auto it = seed.leeches.upper_bound(last_offered_);
     auto last_resort = seed.leeches.end();
     for (std::size_t n = 0; n < seed.leeches.size(); ++n, ++it) {
         if (it == seed.leeches.end()) it = seed.leeches.begin();
-        const Leech& leech = it->second;
-        const OfferTurn::Is is = turn.of({.open = leech.open,
-                                          .takes = !leech.declined && !leech.deceived && now >= leech.offer_from,
-                                          .mute = leech.mute,
-                                          .passes_on = passes_on(now, it->first)});
+        const OfferTurn::Is is = turn.of(standing_of(now, seed, it->first, it->second));
         if (is == OfferTurn::Is::now) return it;
         if (is == OfferTurn::Is::if_nobody_else && last_resort == seed.leeches.end()) last_resort = it;
     }
@@ -138,8 +147,9 @@ Seeder::Asked Seeder::give_spare_copy(Instant now, Seed& seed, const NodeId& to,
 }
 
 bool Seeder::offer_one(Instant now, const Digest& digest, Seed& seed, Outbox& out) {
+    const OfferTurn turn = turn_of(now, seed);
     for (std::size_t need_nothing = 0; need_nothing < seed.leeches.size(); ++need_nothing) {
-        const auto to = next_leech(now, seed);
+        const auto to = next_leech(now, seed, turn);
         if (to == seed.leeches.end()) break;
         last_offered_ = to->first;
         const ChunkMap& has = to->second.has;
@@ -274,6 +284,7 @@ void Seeder::on_arrived(Instant now, Seed& seed, const NodeId& at, ChunkIndex ch
     if (offer == seed.open.end()) return;
     if (offer->asked && !offer->spare) {  // one that did not ask had the chunk already
         seed.first_copies.watch(now, chunk, at);
+        seed.leeches.at(at).took = now - offer->opened;
         pace_.on_arrived(now, offer->opened);
     }
     close_offers(seed, at, chunk, true);

@@ -8,6 +8,7 @@ namespace fastreg::transfer {
 namespace {
 
 constexpr std::size_t kFewSources = 2;
+constexpr int kAsQuickAsOffers = 2;  // times
 constexpr double kRiskyCost = 64;  // times
 constexpr Duration kOffersQuiet = 500ms;
 
@@ -20,12 +21,19 @@ std::optional<double> SourceChoice::cost(const Neighbour& neighbour, const Peer&
     // those that ask most, and whoever is refused has lost a turn. In a large swarm a node's offers are seconds apart.
     if (!passes_through && neighbour.offering && !(starving && quiet(now, neighbour, peer))) return {};
     if (!passes_through && neighbour.far && !room_abroad) return {};
-    const bool few = sources <= kFewSources && !others_to_answer;
+    const bool few = gets_pipeline(peer, stale);
     if (!peer.usable(now) || peer.outstanding() >= options.per_peer + (few ? outstanding : 0)) return {};
     if (stale && !few) return {};
     // Who was silent gets its next chance while there is something else to fetch meanwhile.
     const bool risky = stale || (peer.on_probation() && open <= options.endgame_chunks);
     return peer.cost(tau) * (risky ? kRiskyCost : 1);
+}
+
+bool SourceChoice::gets_pipeline(const Peer& peer, bool stale) const {
+    if (sources > kFewSources || others_to_answer) return false;
+    if (passes_through || !offer_takes) return true;
+    // A slow one would leave no room to take offers (docs/decisions/0056).
+    return !stale && peer.service().count() > 0 && peer.service() / kAsQuickAsOffers <= *offer_takes;
 }
 
 bool SourceChoice::quiet(Instant now, const Neighbour& source, const Peer& peer) {

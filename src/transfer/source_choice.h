@@ -26,9 +26,14 @@ struct SourceChoice {
     bool room_abroad = true;      // for one more request to another zone
     /// Whole copies, and no chunk has come. The first to answer may be slow, and nothing is stale before a measure.
     bool others_to_answer = false;
+    /// What a chunk takes from the quickest neighbour that offers; the most before the first; nothing if none offers.
+    std::optional<Duration> offer_takes{};
 
     /// Less is better; nothing for one that is not asked now. `stale`: a request to it is overdue.
     [[nodiscard]] std::optional<double> cost(const Neighbour& neighbour, const Peer& peer, bool stale) const;
+
+    /// For want of other sources it may have all requests of the download.
+    [[nodiscard]] bool gets_pipeline(const Peer& peer, bool stale) const;
 
     /// It offers each chunk once, and has offered and refused nothing to this node for a while.
     [[nodiscard]] static bool quiet(Instant now, const Neighbour& source, const Peer& peer);

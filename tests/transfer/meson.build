@@ -31,6 +31,7 @@ test('transfer', executable(
   'source_choice_test.cc',
   'standstill_test.cc',
   'swarm_fault_test.cc',
+  'swarm_few_test.cc',
   'swarm_sim.cc',
   'swarm_sim_links.cc',
   'swarm_sim_results.cc',

@@ -3,23 +3,49 @@
 
 #include <doctest/doctest.h>
 
+#include <vector>
+
 namespace fastreg::transfer {
+namespace {
+
+OfferTurn four_places_for(std::size_t count, OfferTurn::Node each = {}) { return {4, std::vector(count, each)}; }
+
+}  // namespace
 
 TEST_CASE("the offers that may wait are shared evenly, and each node has one at least") {
-    CHECK(OfferTurn{.places = 4, .nodes = 2}.of({.open = 1}) == OfferTurn::Is::now);
-    CHECK(OfferTurn{.places = 4, .nodes = 2}.of({.open = 2}) == OfferTurn::Is::left_out);
-    CHECK(OfferTurn{.places = 4, .nodes = 50}.of({}) == OfferTurn::Is::now);
-    CHECK(OfferTurn{.places = 4, .nodes = 50}.of({.open = 1}) == OfferTurn::Is::left_out);
+    CHECK(four_places_for(2).of({.open = 1}) == OfferTurn::Is::now);
+    CHECK(four_places_for(2).of({.open = 2}) == OfferTurn::Is::left_out);
+    CHECK(four_places_for(50).of({}) == OfferTurn::Is::now);
+    CHECK(four_places_for(50).of({.open = 1}) == OfferTurn::Is::left_out);
+}
+
+TEST_CASE("so are the offers whose chunk is on its way: a slow node does not gather them all") {
+    CHECK(four_places_for(3).of({.unsaid = 3}) == OfferTurn::Is::now);
+    CHECK(four_places_for(3).of({.unsaid = 4}) == OfferTurn::Is::left_out);
+    CHECK(four_places_for(50).of({.unsaid = 2}) == OfferTurn::Is::now);
 }
 
 TEST_CASE("a node that says nothing is offered nothing while another speaks") {
-    CHECK(OfferTurn{.any_speaks = true}.of({.mute = true}) == OfferTurn::Is::left_out);
-    CHECK(OfferTurn{}.of({.mute = true}) == OfferTurn::Is::now);
+    CHECK(four_places_for(2).of({.mute = true}) == OfferTurn::Is::left_out);
+    CHECK(four_places_for(2, {.mute = true}).of({.mute = true}) == OfferTurn::Is::now);
 }
 
 TEST_CASE("one that keeps its chunks is better than nobody; one that takes none is not") {
-    CHECK(OfferTurn{}.of({.passes_on = false}) == OfferTurn::Is::if_nobody_else);
-    CHECK(OfferTurn{}.of({.takes = false, .passes_on = false}) == OfferTurn::Is::left_out);
+    CHECK(four_places_for(2).of({.passes_on = false}) == OfferTurn::Is::if_nobody_else);
+    CHECK(four_places_for(2).of({.takes = false, .passes_on = false}) == OfferTurn::Is::left_out);
+    CHECK(four_places_for(2).of({.wants = false}) == OfferTurn::Is::left_out);
+}
+
+TEST_CASE("the places of one that keeps its chunks go to one that passes them on") {
+    OfferTurn::Node keeper{.passes_on = false, .took = 40ms};
+    OfferTurn::Node other{.open = 3, .took = 80ms};
+    const auto turn_of_other = [&] { return OfferTurn(4, std::vector{keeper, other}).of(other); };
+    CHECK(turn_of_other() == OfferTurn::Is::now);
+    SUBCASE("unless that one is slow to take chunks") { other.took = 81ms; }
+    SUBCASE("or tells of none that it was sent") { other.unsaid = 8; }
+    SUBCASE("or has taken none yet") { other.took = {}; }
+    SUBCASE("or the first gets nothing from it") { keeper.quiet = 201ms; }
+    CHECK(turn_of_other() == OfferTurn::Is::left_out);
 }
 
 }  // namespace fastreg::transfer

@@ -40,6 +40,18 @@ TEST_CASE("one with an overdue request is not asked; for want of others it is, l
     CHECK(one.cost(true) > 10 * one.cost().value());
 }
 
+TEST_CASE("beside a source that offers, only a neighbour that is about as quick gets all requests") {
+    OneOfFive one;
+    one.choice.sources = 1;
+    one.choice.offer_takes = 20ms;
+    CHECK_FALSE(one.choice.gets_pipeline(one.peer, false));
+    one.peer.on_chunk_arrived(40ms);
+    CHECK(one.choice.gets_pipeline(one.peer, false));
+    CHECK_FALSE(one.cost(true));
+    one.choice.offer_takes = 19ms;
+    CHECK_FALSE(one.choice.gets_pipeline(one.peer, false));
+}
+
 TEST_CASE("one that was silent has its chance in the middle of a blob, and not with the last chunks") {
     OneOfFive one;
     const double usual = one.cost().value();

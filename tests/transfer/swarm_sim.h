@@ -59,6 +59,7 @@ struct Fault {
     bool trickles = false;       // one byte per 300 ms, true map
     bool withholds_last = false; // takes requests for the last chunk, and sends no byte of it
     double uplink = 1;           // times the line rate
+    double downlink = 1;
     double bad_share = 1;        // of its chunks, with bad_chunks
     std::optional<Instant> dies; // seen one RTT later by those that have a link to it, or dial it
     std::optional<Instant> stops;      // or is cut off: nothing comes from it, and nobody is told

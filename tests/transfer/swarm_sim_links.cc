@@ -170,7 +170,8 @@ void SwarmSim::pump_uplink(std::size_t n) {
         }
         at(carry(n, next->to, quantum), [this, n, next, quantum] {
             Node& to = *nodes_[next->to];
-            to.downlink_free = std::max(to.downlink_free, now_) + quantum;
+            const auto download = std::chrono::duration_cast<Duration>(quantum / to.fault.downlink);
+            to.downlink_free = std::max(to.downlink_free, now_) + download;
             at(to.downlink_free, [this, n, next] {
                 on_quantum(next->to, next);
                 if (options_.messages_have_size) {

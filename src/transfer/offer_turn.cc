@@ -1,0 +1,52 @@
+#include "transfer/offer_turn.h"
+
+#include <algorithm>
+
+namespace fastreg::transfer {
+namespace {
+
+constexpr int kAsQuickAsKeeper = 2;  // times
+constexpr Duration kKeeperGetsNothing = 200ms;
+
+bool speaks(const OfferTurn::Node& node) { return node.wants && !node.mute; }
+
+/// The nodes that can do with all places, and feed the others.
+std::size_t count_relays(std::span<const OfferTurn::Node> nodes) {
+    Duration keeper_took = Duration::max();
+    for (const OfferTurn::Node& node : nodes) {
+        if (!speaks(node) || node.passes_on) continue;
+        if (node.open == 0 && node.quiet > kKeeperGetsNothing) return 0;
+        if (node.took.count() > 0) keeper_took = std::min(keeper_took, node.took);
+    }
+    // A quick node among slow ones seems to keep its chunks, too: they cannot take them.
+    const auto is_quick = [&](Duration took) {
+        return keeper_took == Duration::max() || (took.count() > 0 && took <= keeper_took * kAsQuickAsKeeper);
+    };
+    return static_cast<std::size_t>(std::ranges::count_if(nodes, [&](const OfferTurn::Node& node) {
+        return speaks(node) && node.takes && node.passes_on && is_quick(node.took);
+    }));
+}
+
+}  // namespace
+
+OfferTurn::OfferTurn(std::size_t places, std::span<const Node> nodes)
+    : any_speaks_(std::ranges::any_of(nodes, speaks)) {
+    const std::size_t all = std::max<std::size_t>(1, nodes.size());
+    const std::size_t relays = count_relays(nodes);
+    // Rounded up: a place that is left over would go to one that keeps its chunks.
+    open_max_ = relays > 0 && relays < all ? (places + relays - 1) / relays : std::max<std::size_t>(1, places / all);
+    // Never all of them, while there are others: it may never say that it has the chunks.
+    unsaid_max_ = std::max({kUnsaidEach, open_max_ * 2, places * kUnsaidEach / all});
+}
+
+OfferTurn::Is OfferTurn::of(const Node& node) const {
+    if (!node.wants || !node.takes || node.open >= open_max_) return Is::left_out;
+    // The buffers on the way to a slow node take chunk after chunk.
+    if (node.unsaid >= unsaid_max_) return Is::left_out;
+    // Each offer to one that has stopped holds a place until it lapses. A dozen such would hold all places, and the
+    // longer, the more slowly chunks leave.
+    if (node.mute && any_speaks_) return Is::left_out;
+    return node.passes_on ? Is::now : Is::if_nobody_else;
+}
+
+}  // namespace fastreg::transfer
