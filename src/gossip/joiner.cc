@@ -1,6 +1,8 @@
 #include "gossip/joiner.h"
 
 #include <algorithm>
+#include <functional>
+#include <utility>
 
 namespace fastreg::gossip {
 
@@ -39,7 +41,9 @@ std::vector<Endpoint> Joiner::turn(Instant now, bool alone, Rng& rng) {
         all.resize(std::min(all.size(), count));
         return all;
     };
-    std::vector<Endpoint> places = some_of(seeds_, alone ? options_.join_parallel : 1);
+    std::vector<Endpoint> seeds = seeds_;
+    if (std::exchange(next_is_early_, false) && !alone) std::erase_if(seeds, std::not_fn(is_name));
+    std::vector<Endpoint> places = some_of(std::move(seeds), alone ? options_.join_parallel : 1);
     if (alone) {
         // Beside the seeds, not among them: where all addresses have changed, a seed is one of 65.
         for (Endpoint& hint : some_of(hints_, options_.join_parallel)) {
@@ -65,6 +69,7 @@ std::vector<Endpoint> Joiner::turn(Instant now, bool alone, Rng& rng) {
 void Joiner::on_few_met(Instant now) {
     if (early_turns_ >= options_.island_turns || std::ranges::none_of(seeds_, is_name)) return;
     at_ = now + options_.join_retry * (1U << early_turns_++);
+    next_is_early_ = true;
 }
 
 }  // namespace fastreg::gossip

@@ -43,6 +43,7 @@ class Joiner {
     Instant at_ = Instant::never();
     Duration pause_{};
     unsigned early_turns_ = 0;  // since begin()
+    bool next_is_early_ = false;
 };
 
 }  // namespace fastreg::gossip

@@ -103,11 +103,13 @@ TEST_CASE("in a small mesh a name is asked three more times soon, and an address
         CAPTURE(host);
         Joiner joiner{Options{}};
         Rng rng(1);
-        joiner.set_seeds({{host, 1}});
+        joiner.set_seeds({{host, 1}, {"10.0.0.2", 1}, {"10.0.0.3", 1}});
         joiner.begin(Instant{0}, rng);
         std::size_t dials = 0;
         for (Instant now = joiner.next_deadline(); now < Instant{0} + 30s; now = joiner.next_deadline()) {
-            dials += joiner.turn(now, false, rng).size();
+            const std::vector<Endpoint> places = joiner.turn(now, false, rng);
+            REQUIRE(places.size() == 1);
+            if (dials++ > 0) CHECK(places[0].host == host);
             joiner.on_few_met(now);
         }
         CHECK(dials == (host == "seeds.example" ? 4 : 1));
