@@ -34,7 +34,10 @@ void Download::suspect(Instant now, const NodeId& sender, ChunkIndex chunk, Outb
 
 /// The chain is proven.
 void Download::name_suspects(Outbox& out) {
-    for (const auto& [sender, sent] : std::exchange(suspects_, {})) name(sender, does_not_hold(sent.chunk), out);
+    for (const auto& [sender, sent] : std::exchange(suspects_, {})) {
+        context_.peer(sender).quarantine(stored_at_, context_.options);  // a large blob outlasts the one for the doubt
+        name(sender, does_not_hold(sent.chunk), out);
+    }
 }
 
 /// Another one's copy holds. That is no proof, for two may share one forgery; but a disk that failed is found sooner.

@@ -81,6 +81,17 @@ TEST_CASE("who stands by the links that its chunk does not fit is avoided at onc
     CHECK(rig.named() == std::vector{node(2)});
 }
 
+TEST_CASE("a liar whose quarantine was over before its lie was proven is in quarantine again") {
+    // Only the log had its name.
+    Dissent rig(Deceived::sender);
+    rig.answer_chain(2, rig.truth);
+    rig.now = rig.now + 31s;
+    CHECK(rig.core.quarantines(rig.now).empty());
+    rig.to_the_end();
+    CHECK(rig.core.convicted(rig.now, node(2)));
+    CHECK(rig.core.quarantines(rig.now).size() == 1);
+}
+
 TEST_CASE("who withdrew its chunks before it answers has changed its chain meanwhile, and is a source again") {
     Dissent rig(Deceived::sender);
     rig.map(2, rig.grid.blob_size(), ChunkMap(16));
