@@ -75,14 +75,14 @@ class Fault:
         return any(node.metric("fastreg_peer_quarantined_id") == int(liar[:8], 16) and
                    any(peer["node_id"] == liar and peer["quarantined"] for peer in node.peers()) for node in others)
 
-    def told_silent(self, number, witnesses):
-        """One of those nodes says so in `fastreg peers`, and its metrics agree."""
+    def told(self, word, number, witnesses):
+        """One of those nodes calls it so in `fastreg peers`, and its metrics agree."""
         liar = self.nodes[number].status()["node_id"]
 
         def tells(node):
-            silent = [int(peer["node_id"][:8], 16) for peer in node.peers() if peer["silent"]]
-            return (int(liar[:8], 16) in silent and node.metric("fastreg_peer_silent") == len(silent) and
-                    node.metric("fastreg_peer_silent_id") in silent)
+            named = [int(peer["node_id"][:8], 16) for peer in node.peers() if peer[word]]
+            return (int(liar[:8], 16) in named and node.metric(f"fastreg_peer_{word}") == len(named) and
+                    node.metric(f"fastreg_peer_{word}_id") in named)
         return any(map(tells, witnesses))
 
     def unnamed(self):
@@ -244,6 +244,14 @@ class Slow(Fault):
         for number in self.lost:
             self.mesh.shape(self.mesh.hosts[number], "eth0", self.mesh.mbit / 100)
 
+    def watch(self, clients):
+        lost = super().watch(clients)
+        self.called = [word for word in ("slow", "silent") if self.told(word, min(self.lost), self.living())]
+        return lost
+
+    def words(self):
+        return f"{super().words().rstrip()}; named: {', '.join(self.called) or 'not'}  "
+
     def undo(self):
         for number in self.lost:
             self.mesh.shape(self.mesh.hosts[number], "eth0", self.mesh.mbit)
@@ -388,7 +396,7 @@ class Liar(Fault):
         if kind == "forge":
             return self.named(number)
         # The only node that asked for the last chunk may be another liar.
-        return self.told_silent(number, self.nodes.values() if kind == "withhold" else self.living())
+        return self.told("silent", number, self.nodes.values() if kind == "withhold" else self.living())
 
     def words(self):
         verdicts = self.verdicts

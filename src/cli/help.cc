@@ -115,7 +115,7 @@ node), id, state, zone, gossip address, round trip, transport in use, bytes from
 it and to it, and for how long it has been in that state. Columns that do not
 fit the terminal are left out; --json has all. Beside the state, "quarantined"
 is one that sent what did not hold, "silent" one that takes requests for chunks
-and sends none.
+and sends none, "slow" one whose chunks take a dozen times as long as others.
 
 Usage:
   fastreg peers [--watch [--times N]] [FLAGS]

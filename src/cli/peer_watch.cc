@@ -12,8 +12,9 @@ namespace {
 using PeerRank = std::tuple<bool, bool, std::uint64_t, bool>;
 
 PeerRank rank_of(const Json& peer) {
-    return {flag_at(peer, {"self"}), flag_at(peer, {"quarantined"}) || flag_at(peer, {"silent"}),
-            number_at(peer, {"rate_in"}) + number_at(peer, {"rate_out"}), text_at(peer, {"state"}) != "alive"};
+    const bool named = flag_at(peer, {"quarantined"}) || flag_at(peer, {"silent"}) || flag_at(peer, {"slow"});
+    return {flag_at(peer, {"self"}), named, number_at(peer, {"rate_in"}) + number_at(peer, {"rate_out"}),
+            text_at(peer, {"state"}) != "alive"};
 }
 
 Json highest_ranked(const Json& peers, std::size_t rows) {

@@ -47,6 +47,7 @@ void Download::on_sample(Instant now, const Request& request) {
     const Duration took = now - request.sent;
     context_.peer(request.from).on_chunk_arrived(took);
     pacing_.on_sample(took);
+    context_.peer(request.from).judge_speed(now, took, 1, pacing_.tau());
     pacing_.on_arrival(now);
     note_zone_of_chunk(now, request);
     context_.send_window.on_received(now, bytes);
@@ -191,7 +192,11 @@ void Download::on_stored(Instant now, const NodeId& from, ChunkIndex chunk, Outb
             if (request.chunk != chunk) continue;
             if (request.at_peer && now > request.sent + pacing_.tau()) {
                 const double share = static_cast<double>(request.got) / static_cast<double>(grid_.size_of(chunk));
-                context_.peer(request.from).on_overtaken(now - request.sent, share);
+                Peer& late = context_.peer(request.from);
+                late.on_overtaken(now - request.sent, share);
+                if (request.got >= kSignOfLife && pacing_.measured()) {
+                    late.judge_speed(now, now - request.sent, share, pacing_.tau());
+                }
             }
             call_off(now, request, out);
             found = true;

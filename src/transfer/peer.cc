@@ -19,6 +19,11 @@ void Peer::on_overtaken(Duration took, double share) {
     add_to_service(std::chrono::duration_cast<Duration>(took / std::max(share, 0.25)));
 }
 
+void Peer::judge_speed(Instant now, Duration took, double share, Duration tau) {
+    if (took / share < tau * kUsualWithin) slow_until_ = {};
+    if (took >= std::max(kHiccup, tau * kUsualWithin) && took / share >= tau * kSlowFrom) slow_until_ = now + kToldFor;
+}
+
 void Peer::add_to_service(Duration took) { service_ = service_.count() == 0 ? took : service_ + (took - service_) / 4; }
 
 Duration Peer::p90() const {
@@ -62,7 +67,7 @@ void Peer::put_on_probation(Instant now, Duration until_next_trial) {
 }
 
 void Peer::name_as_overdue(Instant now) {
-    overdue_until_ = now + kToldSilent;
+    overdue_until_ = now + kToldFor;
     gave_since_overdue_ = false;
 }
 

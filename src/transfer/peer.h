@@ -31,6 +31,10 @@ class Peer {
     /// Another node's copy came first, when `share` of this one was there after `took`. Else a slow peer would never be
     /// measured, and go on to look as good as a new one. Counts for service() alone.
     void on_overtaken(Duration took, double share);
+    /// `share` of a chunk, above zero, came in `took`, where chunks take `tau`. Decides only what operators are told.
+    void judge_speed(Instant now, Duration took, double share, Duration tau);
+    /// Until when they are told that it is far slower than the others. A chunk in the usual time ends that.
+    [[nodiscard]] Instant slow_until() const { return slow_until_; }
     /// The least round trip seen; zero before the first.
     [[nodiscard]] Duration rtt() const { return rtt_; }
     /// EWMA of request-to-complete; zero before the first.
@@ -55,7 +59,7 @@ class Peer {
     [[nodiscard]] bool on_probation() const { return probation_; }
     /// Silent, and no full queue explains it: this is the second time running, or a few bytes of the chunk came. Its
     /// next byte ends that.
-    void name_as_silent(Instant now) { silent_until_ = now + kToldSilent; }
+    void name_as_silent(Instant now) { silent_until_ = now + kToldFor; }
     /// It left a request unanswered for as long as a silent link is kept. No byte ends that: who withholds one chunk
     /// gives the others.
     void name_as_overdue(Instant now);
@@ -108,8 +112,11 @@ class Peer {
     void add_to_service(Duration took);
     void end_probation();
 
+    static constexpr int kUsualWithin = 4;  // tau
+    static constexpr int kSlowFrom = 12;    // tau for a whole chunk; at 1 % of the speed it is 25 or more
+    static constexpr Duration kHiccup = 100ms;
     static constexpr std::size_t kSamples = 16;
-    static constexpr Duration kToldSilent = 60s;  // longer than from one scrape of the metrics to the next
+    static constexpr Duration kToldFor = 60s;  // longer than from one scrape of the metrics to the next
 
     NodeId id_;
     Duration rtt_{};
@@ -122,6 +129,7 @@ class Peer {
     bool moved_ = false;
     Instant silent_until_{};
     Instant overdue_until_{};
+    Instant slow_until_{};
     bool gave_since_overdue_ = false;
     Instant refused_at_{};
     Instant avoid_until_{};

@@ -85,6 +85,7 @@ struct PeerTotals {
     bool quarantined = false;
     std::uint64_t named = 0;  // so often it was the one to blame
     Instant silent_until{};   // in the future: it takes requests for chunks, and sends nothing or next to nothing
+    Instant slow_until{};     // in the future: its chunks take a dozen times as long as those of others
 };
 
 /// Chunks that other nodes asked for.

@@ -86,10 +86,12 @@ TEST_CASE("peers has one row a member and fits the terminal") {
 }
 
 TEST_CASE("peers says who is asked in vain") {
-    json peers = json::parse(kPeers);
-    peers[1]["silent"] = true;
-    const FakeNode fake(Script{{"GET /v1/peers", {json_reply(200, peers.dump())}}});
-    CHECK(run_cli({"peers", "--data-dir", fake.data_dir()}, 120).says(", silent"));
+    for (const std::string word : {"silent", "slow"}) {
+        json peers = json::parse(kPeers);
+        peers[1][word] = true;
+        const FakeNode fake(Script{{"GET /v1/peers", {json_reply(200, peers.dump())}}});
+        CHECK(run_cli({"peers", "--data-dir", fake.data_dir()}, 120).says(", " + word));
+    }
 }
 
 TEST_CASE("what a narrow terminal shows is no wider than it is") {

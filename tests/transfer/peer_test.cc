@@ -21,6 +21,19 @@ TEST_CASE("a busy or slow peer costs more than an idle fast one") {
     CHECK(fast.cost(10ms) == doctest::Approx(2));
 }
 
+TEST_CASE("a peer is named as slow for a chunk at a twelfth of the usual pace, until one comes in time") {
+    Peer peer{NodeId{}};
+    const Instant now{1'000'000};
+    peer.judge_speed(now, 99ms, 1, 1ms);       // a busy machine
+    peer.judge_speed(now, 300ms, 0.1, 100ms);  // it has just begun, after a queue
+    peer.judge_speed(now, 1s, 1, 100ms);
+    CHECK(peer.slow_until() < now);
+    peer.judge_speed(now, 400ms, 0.25, 100ms);
+    CHECK(peer.slow_until() == now + 60s);
+    peer.judge_speed(now, 300ms, 1, 100ms);
+    CHECK(peer.slow_until() < now);
+}
+
 TEST_CASE("a silent peer is tried with one request at a time until a byte comes") {
     // A stopped process must cost one request now and then, not the pipeline.
     Peer peer{NodeId{}};

@@ -48,6 +48,22 @@ TEST_CASE("of two whole copies one is at 1 %: what waits there is taken when the
     }
 }
 
+TEST_CASE("a node at 1 % that is never silent is named as slow, and nobody else") {
+    for (const std::size_t nodes : {2U, 4U, 16U}) {
+        CAPTURE(nodes);
+        SwarmSim sim({.nodes = nodes});
+        sim.fault(1).uplink = 0.01;
+        sim.run(20s);
+        std::set<NodeId> named;
+        for (std::size_t n = 0; n <= nodes; ++n) {
+            for (const PeerTotals& peer : sim.core(n).peers(sim.now())) {
+                if (peer.slow_until > sim.now()) named.insert(peer.node);
+            }
+        }
+        CHECK(named == std::set{sim.id(1)});
+    }
+}
+
 TEST_CASE("a quick node beside one with a slow downlink seems to keep its chunks, and still gets its offers") {
     CHECK(last_of_few(2, 1, 1, [](Fault& fault) { fault.downlink = 0.3; }) < 1.15);
 }

@@ -80,6 +80,10 @@ struct Admin::Gauges {
                          "Peers that left requests for chunks unanswered in the last minute: silent or withholding")),
           silent_id(m.gauge("fastreg_peer_silent_id",
                             "Of those the one that did so last: the first 8 hex digits of its id, or 0")),
+          slow(m.gauge("fastreg_peer_slow",
+                       "Peers whose chunks took a dozen times as long as those of others in the last minute")),
+          slow_id(m.gauge("fastreg_peer_slow_id",
+                          "Of those the one that was slow last: the first 8 hex digits of its id, or 0")),
           uploads(m.gauge("fastreg_upload_slots_inflight", "Chunks being sent to peers")),
           uploads_waiting(m.gauge("fastreg_upload_queue_depth", "Chunks that peers asked for and wait for")),
           sealed_links(m.gauge("fastreg_control_links",
@@ -96,7 +100,8 @@ struct Admin::Gauges {
     Gauge &alive, &suspect, &stopping, &dead, &left, &store_bytes, &store_blobs, &store_capacity,
         &store_withdrawn, &scrubbed_blobs, &scrubbed_bytes, &scrub_oldest, &homes_wanted, &passing_streams,
         &passing_bytes, &downloads, &short_copies, &gc_unlinked, &directory_entries, &repo_rows, &local_health,
-        &quarantined, &quarantined_id, &silent, &silent_id, &uploads, &uploads_waiting, &sealed_links, &clear_links;
+        &quarantined, &quarantined_id, &silent, &silent_id, &slow, &slow_id, &uploads, &uploads_waiting, &sealed_links,
+        &clear_links;
     Counter &tampered, &not_greeted;
     Gauge& build;
     RdmaMeters rdma;

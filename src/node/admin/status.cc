@@ -203,6 +203,7 @@ void Admin::peers(const OnAdminAnswer& answer) {
             {"bytes_out", known ? moved->second.bytes_out : 0},
             {"quarantined", known && moved->second.quarantined},
             {"silent", known && moved->second.silent_until > core_.now()},
+            {"slow", known && moved->second.slow_until > core_.now()},
             {"self", self},
             {"state_since_s", static_cast<std::int64_t>(seconds_of(
                                   core_.now() - (self ? started_ : member.state_since)))},
@@ -249,11 +250,14 @@ AdminAnswer Admin::metrics_page() {
     // As a number, for no label names a peer.
     const auto number_of = [](const NodeId& node) { return std::stoull(node.brief(), nullptr, 16); };
     set(gauges_->quarantined_id, quarantines.empty() ? 0 : number_of(longest->node));
-    auto silent = core_.transfer().peers(core_.now());
-    std::erase_if(silent, [&](const transfer::PeerTotals& peer) { return peer.silent_until <= core_.now(); });
-    const auto latest = std::ranges::max_element(silent, {}, &transfer::PeerTotals::silent_until);
-    set(gauges_->silent, silent.size());
-    set(gauges_->silent_id, silent.empty() ? 0 : number_of(latest->node));
+    const auto peers = core_.transfer().peers(core_.now());
+    const auto tell_of = [&](Instant transfer::PeerTotals::*until, Gauge& count, Gauge& latest) {
+        const auto told = std::ranges::count_if(peers, [&](Instant end) { return end > core_.now(); }, until);
+        count.set(told);
+        set(latest, told == 0 ? 0 : number_of(std::ranges::max_element(peers, {}, until)->node));
+    };
+    tell_of(&transfer::PeerTotals::silent_until, gauges_->silent, gauges_->silent_id);
+    tell_of(&transfer::PeerTotals::slow_until, gauges_->slow, gauges_->slow_id);
     const auto uploads = core_.transfer().uploads();
     const auto links = mesh_.links();
     set(gauges_->sealed_links, links.sealed);
