@@ -59,6 +59,9 @@ struct Context {
     }
     [[nodiscard]] Duration silent_after() const { return patience.silent_after(options); }
     [[nodiscard]] Duration drop_after() const { return patience.drop_after(options); }
+    [[nodiscard]] Duration drop_after(const NodeId& id) const {
+        return near(id) ? drop_after() : patience.drop_far_after(options);
+    }
     void set_zone(const NodeId& id, const std::string& its_zone) {
         forget_zone(id);
         zones[id] = its_zone;

@@ -28,6 +28,9 @@ bool Download::on_bytes(Instant now, const NodeId& from, RequestId id, std::uint
     if (before < kSignOfLife && !all && request->at_peer) {
         context_.patience.on_answer(now - peer.silent_since(), context_.options);
     }
+    if (before < kSignOfLife && !context_.near(from)) {
+        context_.patience.on_far_answer(now - request->sent, context_.options);
+    }
     peer.on_byte(now);
     context_.standstill.on_bytes(now);
     if (request->abandoned && picker_.is_open(request->chunk)) {

@@ -28,11 +28,20 @@ class Patience {
         return options.drop_after + (silent_after(options) - options.silent_after) * 2;
     }
 
+    /// The same for a peer in another zone. In front of a thin link all requests may queue for longer; dropped and made
+    /// anew they keep it full, and none is ever answered. So the limit backs off (RFC 6298, 5.5).
+    [[nodiscard]] Duration drop_far_after(const Options& options) const { return drop_after(options) * far_backoff_; }
+    void on_far_dropped() { far_backoff_ = std::min(far_backoff_ * 2, kTimesMax); }
+    void on_far_answer(Duration waited, const Options& options) {
+        if (waited < options.silent_after) far_backoff_ = 1;
+    }
+
   private:
     static constexpr int kTimesMax = 8;
 
     Duration mean_{};
     Duration deviation_{};
+    int far_backoff_ = 1;  // times
 };
 
 }  // namespace fastreg::transfer

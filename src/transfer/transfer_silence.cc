@@ -18,7 +18,7 @@ void Transfer::Impl::judge_silence(Instant now, Outbox& out) {
     for (const NodeId& node : context.waited_for) {
         Peer& peer = context.peer(node);
         const Instant since = peer.silent_since();
-        if (now >= since + context.drop_after()) {
+        if (now >= since + context.drop_after(node)) {
             peer.name_as_overdue(now);
             gone.push_back(node);
         } else if (!peer.moved() && now >= since + context.silent_after()) {
@@ -27,6 +27,7 @@ void Transfer::Impl::judge_silence(Instant now, Outbox& out) {
         }
     }
     for (const NodeId& node : gone) {
+        if (!context.near(node)) context.patience.on_far_dropped();
         out.push_back(DropLink{node, "no byte for 2 s or more on outstanding chunks"});
         node_gone(now, node, out);
     }
@@ -36,7 +37,7 @@ Instant Transfer::Impl::next_silence() const {
     Instant next = context.unanswered.next_deadline(context.drop_after());
     for (const NodeId& node : context.waited_for) {
         const Peer& peer = context.peers.at(node);
-        next = std::min(next, peer.silent_since() + (peer.moved() ? context.drop_after() : context.silent_after()));
+        next = std::min(next, peer.silent_since() + (peer.moved() ? context.drop_after(node) : context.silent_after()));
     }
     return next;
 }

@@ -28,4 +28,17 @@ TEST_CASE("where sound answers take half a second nobody is silent after it, and
     CHECK(patience.silent_after(options) == 400ms);
 }
 
+TEST_CASE("each link to another zone that is dropped doubles the time for the next, until an answer is quick") {
+    const Options options;
+    Patience patience;
+    for (const Duration limit : {2s, 4s, 8s, 16s, 16s}) {
+        CHECK(patience.drop_far_after(options) == limit);
+        patience.on_far_dropped();
+        patience.on_far_answer(1s, options);
+    }
+    CHECK(patience.drop_after(options) == 2s);
+    patience.on_far_answer(20ms, options);
+    CHECK(patience.drop_far_after(options) == 2s);
+}
+
 }  // namespace fastreg::transfer

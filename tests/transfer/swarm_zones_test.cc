@@ -215,3 +215,13 @@ TEST_CASE("of a large zone only the gateways take offers from another") {
         CHECK(rig.sent<wire::Done>().size() == (ahead == 0 ? 0 : 1));
     }
 }
+
+TEST_CASE("behind a link on which requests queue for seconds all nodes finish" * doctest::test_suite("long")) {
+    // Their links were dropped for silence and made anew: the blob had crossed 19 times, and none of them had it.
+    SimOptions options = two_zones(161, 0.5);
+    options.chunks = 64;
+    options.blob_time = 64 * 62ms;
+    SwarmSim sim(options);
+    sim.run(60s);
+    CHECK(sim.ratios().unfinished == 0);
+}
