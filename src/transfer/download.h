@@ -315,7 +315,7 @@ class Download {
 
     // download_dissent.cc
     void on_dissent(Instant now, const NodeId& sender, ChunkIndex chunk, Outbox& out);
-    void keep_apart(const NodeId& node, Dissent& dissent, Outbox& out);
+    void keep_apart(Instant now, const NodeId& node, Dissent& dissent, Outbox& out);
     /// Its neighbours need then fetch no chunk to learn that they go by another chain.
     void add_deciding_links(wire::Have& have) const;
     void take_deciding_links(Instant now, const NodeId& from, const wire::Have& have, Outbox& out);

@@ -27,15 +27,15 @@ void Download::on_dissent(Instant now, const NodeId& sender, ChunkIndex chunk, O
     if (whole_copy) {
         dissent.has = ChunkMap(grid_.count(), true);
     } else {
-        keep_apart(sender, dissent, out);
+        keep_apart(now, sender, dissent, out);
     }
     question(sender, dissent, chunk == 0 ? 0 : chunk - 1, out);
 }
 
 /// It stays a neighbour, so that each hears when the other has changed its mind.
-void Download::keep_apart(const NodeId& node, Dissent& dissent, Outbox& out) {
+void Download::keep_apart(Instant now, const NodeId& node, Dissent& dissent, Outbox& out) {
     Neighbour& neighbour = *swarm_.find(node);
-    forget_requests_of(node, true, out);
+    call_off_withdrawn(now, node, ChunkMap(grid_.count()), out);  // not cancelled: it may be withholding one
     picker_.on_map_gone(neighbour.has);
     dissent.apart = true;
     dissent.has = std::exchange(neighbour.has, ChunkMap(grid_.count()));
@@ -63,7 +63,7 @@ void Download::take_deciding_links(Instant now, const NodeId& from, const wire::
     if (dissent.apart || dissent.times >= kExcusesMax) return;
     dissent = {.chunk = chunk, .times = dissent.times + 1, .only_said = true, .deciding = chunk};
     dissent.start.assign(start.begin(), start.end());
-    keep_apart(from, dissent, out);
+    keep_apart(now, from, dissent, out);
 }
 
 /// Beside the request for a chunk that it offers: the one true source would else spend its uplink on the deceived.

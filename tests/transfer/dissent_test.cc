@@ -85,9 +85,10 @@ TEST_CASE("a liar whose quarantine was over before its lie was proven is in quar
     // Only the log had its name.
     Dissent rig(Deceived::sender);
     rig.answer_chain(2, rig.truth);
+    rig.wait(100ms);
     rig.now = rig.now + 31s;
     CHECK(rig.core.quarantines(rig.now).empty());
-    rig.to_the_end();
+    rig.finish();
     CHECK(rig.core.convicted(rig.now, node(2)));
     CHECK(rig.core.quarantines(rig.now).size() == 1);
 }
