@@ -334,6 +334,9 @@ class Download {
     void end_dissent(Outbox& out);
 
     // download_pass.cc
+    /// See spare_source.h. `head`: where the reader of that chunk is.
+    [[nodiscard]] bool spares_source(Instant now) const;
+    [[nodiscard]] bool is_left_to_relays(Instant now, ChunkIndex chunk, ChunkIndex head) const;
     bool ask_passing(Instant now, const std::vector<Choice>& peers, Outbox& out);
     void let_go(Outbox& out);
     [[nodiscard]] bool in_window(ChunkIndex chunk) const;

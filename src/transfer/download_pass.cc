@@ -3,8 +3,14 @@
 #include <algorithm>
 
 #include "transfer/download.h"
+#include "transfer/spare_source.h"
 
 namespace fastreg::transfer {
+namespace {
+
+bool is_first_source(const Neighbour& neighbour) { return neighbour.complete || neighbour.first_hand; }
+
+}  // namespace
 
 void Download::pass(Instant now, const ChunkMap& begun, ChunkIndex window, Outbox& out) {
     if (!size_ || over_ || window_ > 0) return;
@@ -71,9 +77,31 @@ bool Download::in_window(ChunkIndex chunk) const {
 
 std::vector<ChunkIndex> Download::heads_passing() const { return window_ > 0 ? heads() : std::vector<ChunkIndex>{}; }
 
+bool Download::spares_source(Instant now) const {
+    SpareSource spare{.stood = context_.standstill.stood(now), .without_chunk = now - stored_at_};
+    for (const auto& [node, neighbour] : swarm_.all()) {
+        if (is_first_source(neighbour)) {
+            ++spare.first_sources;
+        } else if (neighbour.has.set_count() > 0 && is_near_source(now, node, neighbour)) {
+            ++spare.relays;
+        }
+    }
+    return spare.applies();
+}
+
+bool Download::is_left_to_relays(Instant now, ChunkIndex chunk, ChunkIndex head) const {
+    SpareSource::Chunk where{.out_of_turn = UrgentWindow::out_of_turn(head, have_, swarm_)};
+    for (const auto& [node, neighbour] : swarm_.all()) {
+        if (is_first_source(neighbour) || !neighbour.has.has(chunk)) continue;
+        (is_near_source(now, node, neighbour) ? where.at_relay : where.at_other) = true;
+    }
+    return SpareSource::is_left_to_relays(where);
+}
+
 bool Download::ask_passing(Instant now, const std::vector<Choice>& peers, Outbox& out) {
     if (peers.empty()) return false;
     const ChunkIndex end = trust_.usable_end();
+    const bool spares = spares_source(now);
     for (ChunkIndex ahead = 0; ahead < window_; ++ahead) {
         for (const auto& [id, reader] : readers_) {
             if (reader.offset >= std::min(reader.end, *size_)) continue;
@@ -81,6 +109,8 @@ bool Download::ask_passing(Instant now, const std::vector<Choice>& peers, Outbox
             if (chunk >= end || grid_.offset_of(chunk) >= reader.end || !picker_.is_open(chunk)) continue;
             for (const Choice& choice : peers) {
                 if (!choice.neighbour->has.has(chunk) || requests_.asked(*choice.node, chunk)) continue;
+                const bool spared = spares && is_first_source(*choice.neighbour);
+                if (spared && is_left_to_relays(now, chunk, chunk - ahead)) continue;
                 ask(now, *choice.node, chunk, false, false, out);
                 return true;
             }

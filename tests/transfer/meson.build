@@ -29,6 +29,7 @@ test('transfer', executable(
   'send_window_test.cc',
   'serving_test.cc',
   'source_choice_test.cc',
+  'spare_source_test.cc',
   'standstill_test.cc',
   'swarm_fault_test.cc',
   'swarm_few_test.cc',
