@@ -70,7 +70,7 @@ TEST_CASE("a probe is not refused because the directory dials all the owners the
 TEST_CASE("a seed is dialled by name without knowing who answers, and used again by its address") {
     // Join knows host:port only; a localhost name may resolve to ::1 first, where nobody listens.
     uv::Loop loop;
-    Member a(loop, 1);
+    Member a(loop, 1, [](auto& o) { o.name_holds = 1min; });
     Member b(loop, 2);
     const Endpoint seed{"localhost", b.address.port};
     a.mesh->send({}, seed, Purpose::gossip, frame(1));
