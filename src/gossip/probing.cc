@@ -204,7 +204,6 @@ void Gossip::Core::on_send_failed(Instant now, NodeId to, const Endpoint& addres
 
 void Gossip::Core::on_wrong_peer(Instant now, NodeId expected, const Endpoint& address, NodeId found,
                                  Outbox& out) {
-    // A name may lead to somebody else the next time; a number does not.
     if (found == table_.self().id && !is_name(address)) joiner_.skip(address);
     if (expected == table_.self().id && found != expected) on_later_life_missing(now, address, true, out);
     if (!expected.known() || found == expected || expected == table_.self().id) return;

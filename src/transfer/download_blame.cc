@@ -35,7 +35,7 @@ void Download::suspect(Instant now, const NodeId& sender, ChunkIndex chunk, Outb
 /// The chain is proven.
 void Download::name_suspects(Outbox& out) {
     for (const auto& [sender, sent] : std::exchange(suspects_, {})) {
-        context_.peer(sender).quarantine(stored_at_, context_.options);  // a large blob outlasts the one for the doubt
+        context_.peer(sender).quarantine(stored_at_, context_.options);  // that as a suspect may be over by now
         name(sender, does_not_hold(sent.chunk), out);
     }
 }

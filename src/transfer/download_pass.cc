@@ -6,11 +6,6 @@
 #include "transfer/spare_source.h"
 
 namespace fastreg::transfer {
-namespace {
-
-bool is_first_source(const Neighbour& neighbour) { return neighbour.complete || neighbour.first_hand; }
-
-}  // namespace
 
 void Download::pass(Instant now, const ChunkMap& begun, ChunkIndex window, Outbox& out) {
     if (!size_ || over_ || window_ > 0) return;
@@ -80,7 +75,7 @@ std::vector<ChunkIndex> Download::heads_passing() const { return window_ > 0 ? h
 bool Download::spares_source(Instant now) const {
     SpareSource spare{.stood = context_.standstill.stood(now), .without_chunk = now - stored_at_};
     for (const auto& [node, neighbour] : swarm_.all()) {
-        if (is_first_source(neighbour)) {
+        if (neighbour.authority()) {
             ++spare.first_sources;
         } else if (neighbour.has.set_count() > 0 && is_near_source(now, node, neighbour)) {
             ++spare.relays;
@@ -92,7 +87,7 @@ bool Download::spares_source(Instant now) const {
 bool Download::is_left_to_relays(Instant now, ChunkIndex chunk, ChunkIndex head) const {
     SpareSource::Chunk where{.out_of_turn = UrgentWindow::out_of_turn(head, have_, swarm_)};
     for (const auto& [node, neighbour] : swarm_.all()) {
-        if (is_first_source(neighbour) || !neighbour.has.has(chunk)) continue;
+        if (neighbour.authority() || !neighbour.has.has(chunk)) continue;
         (is_near_source(now, node, neighbour) ? where.at_relay : where.at_other) = true;
     }
     return SpareSource::is_left_to_relays(where);
@@ -109,7 +104,7 @@ bool Download::ask_passing(Instant now, const std::vector<Choice>& peers, Outbox
             if (chunk >= end || grid_.offset_of(chunk) >= reader.end || !picker_.is_open(chunk)) continue;
             for (const Choice& choice : peers) {
                 if (!choice.neighbour->has.has(chunk) || requests_.asked(*choice.node, chunk)) continue;
-                const bool spared = spares && is_first_source(*choice.neighbour);
+                const bool spared = spares && choice.neighbour->authority();
                 if (spared && is_left_to_relays(now, chunk, chunk - ahead)) continue;
                 ask(now, *choice.node, chunk, false, false, out);
                 return true;

@@ -36,13 +36,13 @@ OfferTurn::OfferTurn(std::size_t places, std::span<const Node> nodes)
     // Rounded up: a place that is left over would go to one that keeps its chunks.
     open_max_ = relays > 0 && relays < all ? (places + relays - 1) / relays : std::max<std::size_t>(1, places / all);
     // Never all of them, while there are others: it may never say that it has the chunks.
-    unsaid_max_ = std::max({kUnsaidEach, open_max_ * 2, places * kUnsaidEach / all});
+    unconfirmed_max_ = std::max({kUnconfirmedEach, open_max_ * 2, places * kUnconfirmedEach / all});
 }
 
 OfferTurn::Is OfferTurn::of(const Node& node) const {
     if (!node.wants || !node.takes || node.open >= open_max_) return Is::left_out;
     // The buffers on the way to a slow node take chunk after chunk.
-    if (node.unsaid >= unsaid_max_) return Is::left_out;
+    if (node.unconfirmed >= unconfirmed_max_) return Is::left_out;
     // Each offer to one that has stopped holds a place until it lapses. A dozen such would hold all places, and the
     // longer, the more slowly chunks leave.
     if (node.mute && any_speaks_) return Is::left_out;

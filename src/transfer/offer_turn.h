@@ -14,7 +14,7 @@ class OfferTurn {
     /// One that downloads.
     struct Node {
         std::size_t open = 0;    // offers that it was not sent yet
-        std::size_t unsaid = 0;  // those, and the ones that were sent, until it says that it has the chunk
+        std::size_t unconfirmed = 0;  // those, and the ones that were sent, until it says that it has the chunk
         bool wants = true;       // it keeps the blob
         bool takes = true;       // by the true chain, and has let no offer lapse in the last second
         bool mute = false;       // it has said nothing since an offer that lapsed
@@ -30,11 +30,11 @@ class OfferTurn {
     [[nodiscard]] Is of(const Node& node) const;
 
     /// Offers for each place: one waits, and the chunks of two fill the way to the node and back.
-    static constexpr std::size_t kUnsaidEach = 3;
+    static constexpr std::size_t kUnconfirmedEach = 3;
 
   private:
     std::size_t open_max_ = 1;  // of one node
-    std::size_t unsaid_max_ = 1;
+    std::size_t unconfirmed_max_ = 1;
     bool any_speaks_ = false;
 };
 

@@ -94,7 +94,7 @@ bool Seeder::may_offer(Instant now, const Seed& seed) const {
             if (!offer.served && !offer.ignored && now < offer.since + slow) ++waiting;
         }
     }
-    return waiting < most && open_offers() < most * OfferTurn::kUnsaidEach;
+    return waiting < most && open_offers() < most * OfferTurn::kUnconfirmedEach;
 }
 
 /// As far as is known here: from earlier offers, or from this node's own requests to it in the last minute.
@@ -106,7 +106,7 @@ bool Seeder::passes_on(Instant now, const NodeId& node) const {
 
 OfferTurn::Node Seeder::standing_of(Instant now, const Seed& seed, const NodeId& node, const Leech& leech) const {
     return {.open = leech.open,
-            .unsaid = static_cast<std::size_t>(std::ranges::count(seed.open, node, &OpenOffer::to)),
+            .unconfirmed = static_cast<std::size_t>(std::ranges::count(seed.open, node, &OpenOffer::to)),
             .wants = !leech.declined,
             .takes = !leech.deceived && now >= leech.offer_from,
             .mute = leech.mute,

@@ -20,9 +20,9 @@ TEST_CASE("the offers that may wait are shared evenly, and each node has one at 
 }
 
 TEST_CASE("so are the offers whose chunk is on its way: a slow node does not gather them all") {
-    CHECK(four_places_for(3).of({.unsaid = 3}) == OfferTurn::Is::now);
-    CHECK(four_places_for(3).of({.unsaid = 4}) == OfferTurn::Is::left_out);
-    CHECK(four_places_for(50).of({.unsaid = 2}) == OfferTurn::Is::now);
+    CHECK(four_places_for(3).of({.unconfirmed = 3}) == OfferTurn::Is::now);
+    CHECK(four_places_for(3).of({.unconfirmed = 4}) == OfferTurn::Is::left_out);
+    CHECK(four_places_for(50).of({.unconfirmed = 2}) == OfferTurn::Is::now);
 }
 
 TEST_CASE("a node that says nothing is offered nothing while another speaks") {
@@ -42,7 +42,7 @@ TEST_CASE("the places of one that keeps its chunks go to one that passes them on
     const auto turn_of_other = [&] { return OfferTurn(4, std::vector{keeper, other}).of(other); };
     CHECK(turn_of_other() == OfferTurn::Is::now);
     SUBCASE("unless that one is slow to take chunks") { other.took = 81ms; }
-    SUBCASE("or tells of none that it was sent") { other.unsaid = 8; }
+    SUBCASE("or tells of none that it was sent") { other.unconfirmed = 8; }
     SUBCASE("or has taken none yet") { other.took = {}; }
     SUBCASE("or the first gets nothing from it") { keeper.quiet = 201ms; }
     CHECK(turn_of_other() == OfferTurn::Is::left_out);
