@@ -1,6 +1,7 @@
 #include "transport/control.h"
 
 #include <algorithm>
+#include <iterator>
 #include <map>
 #include <set>
 #include <tuple>
@@ -76,7 +77,7 @@ struct ControlMesh::Impl final : ControlLinkOwner {
                .purposes = {wire::Purpose::gossip, wire::Purpose::directory},
                .handshakes_max = options.handshakes_max,
                .handshake_timeout = options.handshake_timeout},
-              [this] { return inbound < options.links_max; },
+              [this] { return inbound.size() < options.links_max; },
               [this](Greeted greeted) { add_link(std::move(greeted), {}); }),
           tick(loop, [this] { on_tick(); }),
           alive(std::make_shared<bool>(true)) {
@@ -208,7 +209,8 @@ struct ControlMesh::Impl final : ControlLinkOwner {
         close_older_boots(side, link->theirs().boot_epoch);
         links[side].push_back(std::move(made));
         if (dialled.empty()) {
-            ++inbound;
+            make_room_inbound();
+            inbound.insert(link);
             limit_inbound(links[side]);
         } else {
             // By a name that was resolved anew, and led to the same member.
@@ -216,7 +218,8 @@ struct ControlMesh::Impl final : ControlLinkOwner {
                 if (older.get() != link && older->dialled() == dialled) older->retire("dialled anew");
             }
             seeds[{dialled, side.second}] = side.first;
-            limit_outbound();
+            retire_oldest(outbound, options.outbound_idle_max - (kept.contains(side.first) ? 0 : 1));
+            outbound.insert(link);
         }
         if (!dialled.empty()) handler->on_dialled(dialled);
         up.insert(side);
@@ -240,7 +243,7 @@ struct ControlMesh::Impl final : ControlLinkOwner {
         log::debug("link.down", {{"node", side.first.brief()},
                                  {"purpose", wire::name_of(side.second)},
                                  {"why", why}});
-        if (link.dialled().empty()) --inbound;
+        (link.dialled().empty() ? inbound : outbound).erase(&link);
         if (link.tampered()) {
             ++tampered;
             if (const auto quiet = tampered_line.pass(loop.now())) {
@@ -261,6 +264,12 @@ struct ControlMesh::Impl final : ControlLinkOwner {
         later([this, side] { bury(side); });
     }
 
+    [[nodiscard]] bool is_dialled(const Side& side) const {
+        return std::ranges::any_of(dials, [&](const auto& entry) {
+            return Side(std::get<NodeId>(entry.first), std::get<wire::Purpose>(entry.first)) == side;
+        });
+    }
+
     /// Forgets closed links and tells of the last one.
     void bury(const Side& side) {
         const auto found = links.find(side);
@@ -268,7 +277,9 @@ struct ControlMesh::Impl final : ControlLinkOwner {
         std::erase_if(found->second, [](const auto& link) { return link->closed(); });
         if (!found->second.empty()) return;
         links.erase(found);
-        if (up.erase(side) != 0) handler->on_link_down(side.first, side.second);
+        // Questions wait for the next link already; if that cannot be made, they are told so.
+        const bool redialled = side.second == wire::Purpose::directory && is_dialled(side);
+        if (up.erase(side) != 0 && !redialled) handler->on_link_down(side.first, side.second);
     }
 
     void on_tick() {
@@ -336,22 +347,24 @@ struct ControlMesh::Impl final : ControlLinkOwner {
         }
     }
 
-    /// The least recently used of the outbound links makes room for a new one.
-    void limit_outbound() {
-        std::size_t count = 0;
-        ControlLink* oldest = nullptr;
-        for (const auto& [side, list] : links) {
-            if (kept.contains(side.first)) continue;
-            for (const auto& link : list) {
-                if (link->closed() || link->dialled().empty()) continue;
-                ++count;
-                const bool older = oldest == nullptr || link->last_used() < oldest->last_used();
-                if (link->idle() && older) oldest = link.get();
-            }
-        }
-        if (count > options.outbound_idle_max && oldest != nullptr) {
-            oldest->close(wire::CloseCode::going_away, "not among the most recently used links");
-        }
+    /// The least recently used of them make room, down to `stay` beside the kept ones. Retired, not closed: the answer
+    /// to their last frame may be on its way.
+    void retire_oldest(const std::set<ControlLink*>& among, std::size_t stay) {
+        std::vector<ControlLink*> open;
+        std::ranges::copy_if(among, std::back_inserter(open),
+                             [&](const ControlLink* link) { return !link->retired() && !kept.contains(link->peer()); });
+        if (open.size() <= stay) return;
+        std::ranges::sort(open, {}, [](const ControlLink* one) { return std::pair(!one->idle(), one->last_used()); });
+        open.resize(open.size() - stay);
+        for (ControlLink* link : open) link->retire("not among the most recently used links");
+    }
+
+    /// Before they are all taken: a link is gone only when its peer has hung up. Many at a time, for that sorts them.
+    void make_room_inbound() {
+        const std::size_t eighth = options.links_max / 8;
+        if (eighth == 0 || inbound.size() < options.links_max - eighth || --until_next_retiring > 0) return;
+        until_next_retiring = static_cast<std::ptrdiff_t>(eighth / 4);
+        retire_oldest(inbound, options.links_max - 2 * eighth);
     }
 
     uv::Loop& loop;
@@ -362,7 +375,9 @@ struct ControlMesh::Impl final : ControlLinkOwner {
     std::map<DialKey, Dialling> dials;
     std::set<Side> up;
     std::set<NodeId> kept;
-    std::size_t inbound = 0;
+    std::set<ControlLink*> inbound;  // of `links`, until they are closed
+    std::set<ControlLink*> outbound;
+    std::ptrdiff_t until_next_retiring = 0;  // inbound links
     std::uint64_t tampered = 0;
     RareLine tampered_line;
     RefusalLog refusals;
@@ -439,6 +454,11 @@ ControlMesh::Counts ControlMesh::counts() const {
         }
     }
     return counts;
+}
+
+bool ControlMesh::has_dials_to_spare() const {
+    const auto retired = std::ranges::count_if(impl_->outbound, [](auto* link) { return link->retired().has_value(); });
+    return impl_->dials.size() + static_cast<std::size_t>(retired) < std::min(kDialsMax, impl_->options.links_max) / 2;
 }
 
 std::size_t ControlMesh::link_count() const {

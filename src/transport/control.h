@@ -42,7 +42,7 @@ class ControlHandler {
     /// A link went through its handshake. Two nodes may have several for one purpose.
     virtual void on_link_up(NodeId peer, wire::Purpose purpose, const wire::Hello& theirs,
                             const Endpoint& remote) = 0;
-    /// The last link to `peer` for this purpose is gone.
+    /// The last link to `peer` for this purpose is gone; not said of the directory's while the next is dialled.
     virtual void on_link_down(NodeId peer, wire::Purpose purpose) = 0;
     /// A dial of this node ended well; said before its on_link_up.
     virtual void on_dialled(const Endpoint& address) { (void)address; }
@@ -60,9 +60,9 @@ class ControlMesh {
         Identity identity;
         Endpoint listen;                    // numeric; port 0 means any
         std::string listen_flag = "--gossip-listen";
-        std::size_t links_max = 4096;       // inbound; more are closed at once
-        std::size_t handshakes_max = 256;   // inbound and not yet through; the oldest makes room
-        std::size_t outbound_idle_max = 64; // beyond keep(); the least recently used is closed
+        std::size_t links_max = 4096;       // inbound; from 7/8 of it the least recently used make room
+        std::size_t handshakes_max = 256;   // inbound and not yet through (half_open.h)
+        std::size_t outbound_idle_max = 64; // beyond keep(), 1 at least; the least recently used goes
         std::size_t queue_frames_max = 256;      // a link
         std::size_t queue_bytes_max = 1U << 20U;  // a link
         Duration connect_timeout = 1500ms;  // one address; a first packet that is lost is repeated after 1 s
@@ -102,6 +102,8 @@ class ControlMesh {
     /// Who answered when `address` was dialled, as long as a link to it is open.
     [[nodiscard]] std::optional<NodeId> answered_at(const Endpoint& address, wire::Purpose purpose) const;
     [[nodiscard]] std::size_t link_count() const;
+    /// Who has a word for thousands waits while this is false: with too many dials send() fails, for everybody.
+    [[nodiscard]] bool has_dials_to_spare() const;
 
     /// For links made from now on. Links of a key that is no longer taken or, where this node dialled, no longer
     /// first, and links in the clear that are no longer taken so, are retired as soon as nothing waits on them, a

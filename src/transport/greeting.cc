@@ -244,6 +244,11 @@ void Greeting::end(GreetError error) {
     done(tl::unexpected(std::move(error)));
 }
 
+bool Greeting::peer_said_hello() const {
+    std::byte first{};
+    return handshake_.heard().node_id.known() || ::recv(setup_.fd.get(), &first, 1, MSG_PEEK | MSG_DONTWAIT) > 0;
+}
+
 void Greeting::give_up(wire::CloseCode code, const std::string& why) {
     (void)say(wire::encode_close({code, why, wire::kVersions}));
     deadline_.cancel();

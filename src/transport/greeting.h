@@ -65,6 +65,8 @@ class Greeting final : public uv::PollHandler {
     void on_writable() override;
     void on_poll_error(int os_errno) override;
 
+    /// Or has said something that this loop was too busy to read yet.
+    [[nodiscard]] bool peer_said_hello() const;
     /// Says why and ends without on_done; for a responder that makes room.
     void give_up(wire::CloseCode code, const std::string& why);
 

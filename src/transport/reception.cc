@@ -1,7 +1,10 @@
 #include "transport/reception.h"
 
+#include <algorithm>
+
 #include "base/log.h"
 #include "uv/loop.h"
+#include "uv/socket.h"
 
 namespace fastreg::transport {
 
@@ -13,22 +16,47 @@ Reception::Reception(uv::Loop& loop, Options options, std::function<bool()> has_
       on_greeted_(std::move(on_greeted)) {}
 
 Result<Endpoint> Reception::listen() {
-    FR_TRY_ASSIGN(listener_, uv::Listener::tcp(loop_, options_.listen, {.flag = options_.flag},
+    const uv::Listener::Options how{
+        .flag = options_.flag, .may_accept = [this] { return !crowded() || first_to_yield() != half_open_.end(); }};
+    FR_TRY_ASSIGN(listener_, uv::Listener::tcp(loop_, options_.listen, how,
                                                [this](uv::Fd fd, Endpoint peer) {
                                                    on_accepted(std::move(fd), std::move(peer));
                                                }));
     return listener_.address();
 }
 
+Reception::Visitors::iterator Reception::first_to_yield() {
+    if (flood_.flooded(loop_.now())) return half_open_.begin();
+    return std::ranges::find_if(half_open_, [&, now = loop_.now()](const Visitor& visitor) {
+        HalfOpen one{.age = now - visitor.since,
+                     .of_its_host = of_host_.at(visitor.host),
+                     .loopback = visitor.loopback};
+        // That may take a system call.
+        one.said_hello = one.age >= HalfOpen::kHelloWithin && visitor.greeting->peer_said_hello();
+        return one.yields(options_.handshake_timeout);
+    });
+}
+
+void Reception::turn_away(Visitors::iterator visitor, const std::string& why) {
+    visitor->greeting->give_up(wire::CloseCode::busy, why);
+    forget(visitor);
+}
+
+void Reception::forget(Visitors::iterator visitor) {
+    if (--of_host_.at(visitor->host) == 0) of_host_.erase(visitor->host);
+    half_open_.erase(visitor);
+}
+
 void Reception::on_accepted(uv::Fd fd, Endpoint peer) {
-    const bool crowded = half_open_.size() >= options_.handshakes_max;
-    if (crowded) {
-        half_open_.front()->give_up(wire::CloseCode::busy, "too many handshakes at once");
-        half_open_.pop_front();
+    if (crowded()) {
+        const auto yields = first_to_yield();  // none, if it has spoken just now
+        turn_away(yields != half_open_.end() ? yields : half_open_.begin(), "too many handshakes at once");
+        flood_.on_in_vain(loop_.now());
     }
     const std::string remote = peer.host;
-    const auto at = half_open_.emplace(half_open_.end());
-    *at = std::make_unique<Greeting>(
+    const auto at = half_open_.insert(half_open_.end(), Visitor{remote, uv::is_loopback(peer), loop_.now(), {}});
+    ++of_host_[remote];
+    at->greeting = std::make_unique<Greeting>(
         loop_,
         Greeting::Setup{.fd = std::move(fd),
                         .remote = std::move(peer),
@@ -39,9 +67,13 @@ void Reception::on_accepted(uv::Fd fd, Endpoint peer) {
                         .purposes = options_.purposes,
                         .handshake_timeout = options_.handshake_timeout},
         [this, at, remote](tl::expected<Greeted, GreetError> outcome) {
-            const auto greeting = std::move(*at);  // ends with this call
-            half_open_.erase(at);
-            if (outcome) return on_greeted_(std::move(*outcome));
+            const auto greeting = std::move(at->greeting);  // ends with this call
+            forget(at);
+            if (outcome) {
+                flood_.on_through();
+                return on_greeted_(std::move(*outcome));
+            }
+            if (half_open_.size() >= options_.handshakes_max / 2) flood_.on_in_vain(loop_.now());
             ++failed_;
             if (outcome.error().refused) {
                 refusals_.say(loop_.now(), remote, outcome.error());
@@ -49,10 +81,7 @@ void Reception::on_accepted(uv::Fd fd, Endpoint peer) {
                 log::debug("link.not_greeted", {{"remote", remote}, {"why", outcome.error().why}});
             }
         });
-    if (!has_room_()) {
-        (*at)->give_up(wire::CloseCode::busy, "too many links");
-        half_open_.erase(at);
-    }
+    if (!has_room_()) turn_away(at, "too many links");
 }
 
 }  // namespace fastreg::transport

@@ -1,14 +1,16 @@
 // The listening end: accepts, greets everybody under a deadline and hands out those who belong here.
-// Half-open handshakes are capped; a newcomer pushes out the oldest. The thread of its loop only.
+// Half-open handshakes are capped; a newcomer waits, or pushes one out (half_open.h). The thread of its loop only.
 #pragma once
 
 #include <functional>
 #include <list>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "transport/greeting.h"
+#include "transport/half_open.h"
 #include "transport/identity.h"
 #include "transport/refusal_log.h"
 #include "uv/listener.h"
@@ -40,8 +42,19 @@ class Reception {
     [[nodiscard]] std::size_t half_open() const { return half_open_.size(); }
 
   private:
-    using Visitors = std::list<std::unique_ptr<Greeting>>;
+    struct Visitor {
+        std::string host;
+        bool loopback = false;
+        Instant since;
+        std::unique_ptr<Greeting> greeting;
+    };
+    using Visitors = std::list<Visitor>;
+
+    [[nodiscard]] bool crowded() const { return half_open_.size() >= options_.handshakes_max; }
+    [[nodiscard]] Visitors::iterator first_to_yield();
     void on_accepted(uv::Fd fd, Endpoint peer);
+    void turn_away(Visitors::iterator visitor, const std::string& why);
+    void forget(Visitors::iterator visitor);
 
     uv::Loop& loop_;
     Options options_;
@@ -50,6 +63,8 @@ class Reception {
     RefusalLog refusals_;
     std::uint64_t failed_ = 0;  // handshakes that did not go through, whatever the reason
     Visitors half_open_;  // the oldest first
+    std::map<std::string, std::size_t> of_host_;  // how many of those
+    FloodWatch flood_;
     uv::Listener listener_;
 };
 

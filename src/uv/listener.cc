@@ -21,6 +21,7 @@ namespace {
 constexpr Duration kPause = 100ms;
 /// One turn of the loop takes at most this many, so that open connections are served in between.
 constexpr int kAcceptBatch = 64;
+constexpr Duration kAskOwnerAgain = 2ms;
 
 std::string hint(int os_errno, const Endpoint& address, const std::string& flag) {
     const std::string change = flag.empty() ? "choose another address" : "choose another with " + flag;
@@ -118,6 +119,7 @@ struct Listener::State final : PollHandler {
         const std::shared_ptr<bool> still = alive;
         const std::shared_ptr<OnAccepted> accepted = on_accepted;
         for (int i = 0; i < kAcceptBatch; ++i) {
+            if (may_accept && !may_accept()) return rest(kAskOwnerAgain);
             Fd connection(::accept4(fd.get(), nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC));
             if (!connection) {
                 if (errno == EINTR || errno == ECONNABORTED) continue;
@@ -132,11 +134,15 @@ struct Listener::State final : PollHandler {
     void on_writable() override {}
     void on_poll_error(int os_errno) override { pause(os_errno); }
 
+    void rest(Duration span) {
+        poll.watch(false, false);
+        resume.set(span);
+    }
+
     /// No descriptor or memory left: the connection stays in the backlog, and asking again at once
     /// would only spin.
     void pause(int os_errno) {
-        poll.watch(false, false);
-        resume.set(kPause);
+        rest(kPause);
         const auto unsaid = paused.pass(loop.now());
         if (!unsaid) return;
         log::warn("listener.paused",
@@ -150,6 +156,7 @@ struct Listener::State final : PollHandler {
     Loop& loop;
     Fd fd;
     std::shared_ptr<OnAccepted> on_accepted;
+    std::function<bool()> may_accept;
     Endpoint address;
     std::string path;
     Timer resume;
@@ -169,6 +176,7 @@ Result<Listener> Listener::tcp(Loop& loop, const Endpoint& address, Options opti
     if (!fd) return tl::unexpected(std::move(fd).error());
     Listener listener(new State(loop, *std::move(fd), std::move(on_accepted)));
     State& state = *listener.state_;
+    state.may_accept = std::move(options.may_accept);
     state.address = {address.host, local_of(state.fd.get()).port};
     FR_TRY_ASSIGN(state.poll, Poll::open(loop, state.fd.get(), state));
     state.poll.watch(true, false);

@@ -23,6 +23,8 @@ class Listener {
         int backlog = 1024;
         /// Said in errors, so that the reader knows what to change: "--http-listen".
         std::string flag;
+        /// Asked before each accept; while it says no, connections wait in the backlog. May be none.
+        std::function<bool()> may_accept{};
     };
 
     /// A numeric address; "::" takes IPv4 too (IPv4 alone where the machine has no IPv6); port 0 means

@@ -1,6 +1,6 @@
 test('transport', executable(
   'transport_test',
-  'control_test.cc', 'data_test.cc',
+  'control_test.cc', 'crowd_test.cc', 'data_test.cc',
   'rdma_hostile_test.cc', 'rdma_links_test.cc', 'rdma_machine_test.cc', 'rdma_pools_test.cc',
   'rdma_requests_test.cc', 'rdma_slots_test.cc', 'rdma_sources_test.cc',
   'router_test.cc', 'sealed_test.cc',

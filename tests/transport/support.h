@@ -31,6 +31,7 @@ using fastreg::test::until;
 inline NodeId node(unsigned number) {
     NodeId id;
     id.bytes[0] = static_cast<std::byte>(number);
+    id.bytes[1] = static_cast<std::byte>(number >> 8U);
     id.bytes[15] = std::byte{1};
     return id;
 }

@@ -9,7 +9,7 @@ namespace {
 /// Databases, event loops, listeners, the admin socket and its 64 connections, the log.
 constexpr std::uint64_t kFixed = 128;
 constexpr std::uint64_t kDownloadsMax = 4096;
-constexpr std::uint64_t kLinksMax = 4096;
+constexpr std::uint64_t kLinksMax = 12'288;  // in a fan-out each member turns to the same owners and homes
 }  // namespace
 
 Result<FileBudget> share_files(std::uint64_t files, const config::Limits& limits) {
