@@ -59,6 +59,7 @@ class Mesh final : public Net, private transport::ControlHandler, private transp
     [[nodiscard]] transport::ControlMesh::Counts links() const {
         return control_ == nullptr ? transport::ControlMesh::Counts{} : control_->counts();
     }
+    [[nodiscard]] bool has_dials_to_spare() const { return control_ != nullptr && control_->has_dials_to_spare(); }
 
     [[nodiscard]] std::uint64_t bytes_in(Road road) const { return in_.bytes[index(road)]; }
     [[nodiscard]] std::uint64_t bytes_out(Road road) const { return out_.bytes[index(road)]; }

@@ -184,7 +184,8 @@ Status Node::open_fronts() {
     mesh_->attach(core_.get());
 
     service_ = std::make_unique<Service>(*core_, service_options());
-    preheat_ = std::make_unique<Preheat>(*core_, *service_);
+    preheat_ = std::make_unique<Preheat>(
+        *core_, *service_, Preheat::Links{files_.links, [this] { return mesh_->has_dials_to_spare(); }});
     FR_TRY(open_mirror());
 
     AdminFacts facts;

@@ -233,6 +233,8 @@ def test_a_node_that_dies_and_comes_back_meanwhile_gets_it_too():
         def told():
             return admin(mesh[1], f"/v1/pull?id={number}")
         until(lambda: mesh[3].status()["bytes"]["in"]["peer"]["tcp"] > 10_000_000, "a part has come")
+        until(lambda: [node["name"] for node in told()["slowest"]] == ["node4", "node3"], "the slowest is named first")
+        until(lambda: 1 < (told()["left_s"] or 0) < 100, "the time left is told")
         mesh[3].kill()
         until(lambda: told()["nodes"]["failed"] == 1, "it is given up", 30)
         for _ in range(6):

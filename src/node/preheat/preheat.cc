@@ -18,12 +18,7 @@ namespace {
 constexpr Duration kStep = 500ms;
 constexpr Duration kRateOver = 2s;
 constexpr Duration kWatchedFor = 3s;  // a command that waits asks twice a second
-/// A node that is told is heard of every second or so; a link that breaks costs a word.
-constexpr Duration kAskAgain = 5s;
-/// One that is started anew has time for it.
-constexpr Duration kSilentMax = 60s;
-/// Told and not done: each has a link to this node.
-constexpr std::size_t kNodesAtOnce = 1000;
+constexpr Duration kDialAgain = 5ms;
 constexpr int kDepthMax = 4;  // of indexes in indexes
 
 #if defined(__x86_64__)
@@ -116,9 +111,10 @@ std::map<NodeId, std::string> nodes_away(std::string_view wanted, const std::vec
     return away;
 }
 
-Preheat::Preheat(Core& core, Service& service)
+Preheat::Preheat(Core& core, Service& service, Links links)
     : core_(core),
       service_(service),
+      links_(std::move(links)),
       orders_(core, service),
       next_(PullOrders::first_number(core.store().identity().boot_epoch)) {
     core.set_on_pull_message([this](NodeId from, const wire::NodeMessage& message) {
@@ -270,7 +266,8 @@ void Preheat::begin(Question& question) {
 
 bool Preheat::make_room() {
     if (runs_.size() < kRunsMax) return true;
-    const auto over = std::ranges::find_if(runs_, [](const Run& run) { return run.ended != Instant::never(); });
+    const auto over = std::ranges::find_if(
+        runs_, [](const Run& run) { return run.ended != Instant::never() && run.to_tell.empty(); });
     if (over == runs_.end()) return false;
     runs_.erase(over);
     return true;
@@ -310,12 +307,16 @@ void Preheat::end_if_over(std::uint64_t id) {
 
 void Preheat::look(Run& run) {
     take_in_returned(run);
-    tell_next(run);
+    pull_here(run);
     const NodeId self = core_.store().identity().node;
-    if (const auto own = own_.find(run.id); own != own_.end()) run.nodes.at(self).report = own->second->report();
+    // When thousands end together some last reports find no way in: the fewer are left, the sooner they are asked.
+    const auto running = std::ranges::count_if(run.nodes, [](const auto& entry) { return !entry.second.over(); });
+    const Duration again = pace_of(static_cast<std::size_t>(running)).ask_again_after();
     for (auto& [node, state] : run.nodes) {
-        if (state.told && (!state.over() || state.gone) && node != self) look_after(run, node, state);
+        if (!state.told) run.to_tell.insert(node);
+        if (state.told && (!state.over() || state.gone) && node != self) look_after(run, node, state, again);
     }
+    tell_waiting();
     count(run);
     if (!std::ranges::all_of(run.nodes, [](const auto& entry) { return entry.second.over(); })) return;
     run.ended = core_.now();
@@ -338,45 +339,53 @@ void Preheat::take_in_returned(Run& run) {
     });
 }
 
-void Preheat::tell_next(Run& run) {
-    std::size_t open = 0;
-    for (const auto& [node, state] : run.nodes) open += state.told && !state.over() ? 1 : 0;
-    for (auto& [node, state] : run.nodes) {
-        if (open >= kNodesAtOnce) return;
-        if (state.told || state.over()) continue;
-        state.told = true;
-        state.heard = core_.now();
-        ++open;
-        order(run, node, state);
+void Preheat::pull_here(Run& run) {
+    const auto own = run.nodes.find(core_.store().identity().node);
+    if (own == run.nodes.end()) return;
+    if (!std::exchange(own->second.told, true)) {
+        const auto name = r::parse_name(run.name);
+        const auto on_end = [this, id = run.id, here = std::weak_ptr(here_)] {
+            core_.later(Duration{}, [this, id, here] {  // it may be told from inside of start()
+                if (!here.expired()) end_if_over(id);
+            });
+        };
+        own_[run.id] = ImagePull::start(core_, service_, name ? *name : r::Name{}, run.manifests, on_end);
     }
+    own->second.report = own_.at(run.id)->report();
 }
 
-void Preheat::order(Run& run, const NodeId& node, NodeState& state) {
-    state.asked = core_.now();
-    if (node == core_.store().identity().node) {
-        if (!own_.contains(run.id)) {
-            const auto name = r::parse_name(run.name);
-            const auto on_end = [this, id = run.id, here = std::weak_ptr(here_)] {
-                core_.later(Duration{}, [this, id, here] {  // it may be told from inside of start()
-                    if (!here.expired()) end_if_over(id);
-                });
-            };
-            own_[run.id] = ImagePull::start(core_, service_, name ? *name : r::Name{}, run.manifests, on_end);
-        }
-        return;
+void Preheat::tell_waiting() {
+    bool more = false;
+    for (Run& run : runs_) {
+        while (!run.to_tell.empty() && links_.may_dial()) tell(run, run.to_tell.extract(run.to_tell.begin()).value());
+        more = more || !run.to_tell.empty();
     }
-    const auto every = std::max<std::uint64_t>(500, run.nodes.size());  // so many reports a second at most
+    if (!more || std::exchange(tells_soon_, true)) return;
+    core_.later(kDialAgain, [this, here = std::weak_ptr(here_)] {
+        if (here.expired()) return;
+        tells_soon_ = false;
+        tell_waiting();
+    });
+}
+
+void Preheat::tell(Run& run, const NodeId& node) {
+    if (run.stopped) return core_.tell(node, wire::PullOrder{run.id, run.name, {}, 0});
+    NodeState& state = run.nodes.at(node);
+    if (state.over()) return;
+    state.asked = core_.now();
+    if (!std::exchange(state.told, true)) state.heard = state.asked;
+    const auto every = static_cast<std::uint64_t>(millis_of(pace_of(run.nodes.size()).every()));
     core_.tell(node, wire::PullOrder{run.id, run.name, run.manifests, every});
 }
 
-void Preheat::look_after(Run& run, const NodeId& node, NodeState& state) {
+void Preheat::look_after(Run& run, const NodeId& node, NodeState& state, Duration ask_again_after) {
     const Member* member = core_.gossip().find(node);
     const auto give_up = [&](std::string why) {
         state.report.state = wire::PullState::failed;
         state.report.text = std::move(why);
     };
     const Instant now = core_.now();
-    const bool silent = now >= state.heard + kSilentMax;
+    const bool silent = now >= state.heard + pace_of(run.nodes.size()).give_up_after();
     const std::string_view absence = absence_of(member, silent);
     const bool was_gone = std::exchange(state.gone, !absence.empty());
     if (state.gone) {
@@ -387,10 +396,10 @@ void Preheat::look_after(Run& run, const NodeId& node, NodeState& state) {
         state.report.state = wire::PullState::running;
         state.report.text.clear();
         state.heard = now;
-        return order(run, node, state);
+    } else if (silent) {
+        return give_up("it does not answer; is its version older?");
     }
-    if (silent) return give_up("it does not answer; is its version older?");
-    if (now >= std::max(state.heard, state.asked) + kAskAgain) order(run, node, state);
+    if (was_gone || now >= std::max(state.heard, state.asked) + ask_again_after) run.to_tell.insert(node);
 }
 
 void Preheat::count(Run& run) {
@@ -404,7 +413,8 @@ void Preheat::count(Run& run) {
         state.bytes_counted = here;
     }
     const Duration passed = core_.now() - std::max(run.measured, run.began);
-    if (passed < (run.measured == Instant{} ? kStep : kRateOver)) return;
+    const Duration rate_over = std::max(kRateOver, pace_of(run.nodes.size()).every());
+    if (passed < (run.measured == Instant{} ? kStep : rate_over)) return;
     if (run.measured == Instant{}) run.bytes_came = 0;  // most of it may have been there before
     run.bytes_per_second = static_cast<double>(std::exchange(run.bytes_came, 0)) / seconds_of(passed);
     run.measured = core_.now();
@@ -429,12 +439,14 @@ void Preheat::call_off(Run& run) {
         own->second->stop();
         own_.erase(own);
     }
+    run.to_tell.clear();
     for (auto& [node, state] : run.nodes) {
         if (state.over()) continue;
-        if (state.told) core_.tell(node, wire::PullOrder{run.id, run.name, {}, 0});
+        if (state.told && node != core_.store().identity().node) run.to_tell.insert(node);
         state.report.state = wire::PullState::failed;
         state.report.text = "stopped";
     }
+    tell_waiting();
     log::info("image.preheat_stopped", {{"id", run.id}, {"name", run.name}, {"digest", run.digest.brief()}});
 }
 

@@ -7,12 +7,14 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "node/preheat/image_pull.h"
 #include "node/preheat/pull_orders.h"
+#include "node/preheat/report_pace.h"
 
 namespace fastreg::node {
 
@@ -55,6 +57,7 @@ class Preheat {
         std::string wanted;  // see choose_nodes
         std::map<NodeId, NodeState> nodes;
         std::map<NodeId, std::string> away;  // see nodes_away; who is back before the end becomes one of `nodes`
+        std::set<NodeId> to_tell;  // their order, or that it is called off, waits for a dial
         Instant began, ended = Instant::never();
         Instant watched_until;
         bool stopped = false;
@@ -63,12 +66,17 @@ class Preheat {
         std::uint64_t bytes_came = 0;  // to all nodes, since `measured`
         Instant measured;
     };
+    /// Of this node, to the others.
+    struct Links {
+        std::size_t inbound_max = 0;
+        std::function<bool()> may_dial;
+    };
     using Begun = std::function<void(Result<std::uint64_t> id)>;
 
     static constexpr std::size_t kRunsMax = 16;
 
     /// Both outlive it. Hears from the core what members say of it.
-    Preheat(Core& core, Service& service);
+    Preheat(Core& core, Service& service, Links links);
     ~Preheat() { core_.set_on_pull_message(nullptr); }
     Preheat(const Preheat&) = delete;
     Preheat& operator=(const Preheat&) = delete;
@@ -102,15 +110,20 @@ class Preheat {
     /// The last one may have ended: who waits is told at once.
     void end_if_over(std::uint64_t id);
     void take_in_returned(Run& run);
-    void tell_next(Run& run);
-    void order(Run& run, const NodeId& node, NodeState& state);
+    void pull_here(Run& run);
+    /// As many as may be dialled now, of all runs; the others soon.
+    void tell_waiting();
+    void tell(Run& run, const NodeId& node);
+    [[nodiscard]] ReportPace pace_of(std::size_t nodes) const { return {nodes, links_.inbound_max}; }
     /// Of a node that says nothing, or is gone.
-    void look_after(Run& run, const NodeId& node, NodeState& state);
+    void look_after(Run& run, const NodeId& node, NodeState& state, Duration ask_again_after);
     void count(Run& run);
     void call_off(Run& run);
 
     Core& core_;
     Service& service_;
+    Links links_;
+    bool tells_soon_ = false;
     PullOrders orders_;  // of others
     std::deque<Run> runs_;
     std::map<std::uint64_t, std::shared_ptr<ImagePull>> own_;  // this node's part of a run

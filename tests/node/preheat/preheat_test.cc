@@ -171,3 +171,13 @@ TEST_CASE("a stop also ends what its sender ordered of that image before it star
     }
     CHECK(stopped == std::vector{before, now});
 }
+
+TEST_CASE("the more nodes pull the less often each reports, and none is asked or given up before its report is due") {
+    CHECK(ReportPace{16, 4096}.every() == 500ms);
+    CHECK(ReportPace{2600, 4096}.every() == 2600ms);
+    CHECK(ReportPace{10'000, 12'288}.every() == 10s);
+    const ReportPace beyond_its_links{10'000, 4096};
+    CHECK(beyond_its_links.every() == 40s);
+    CHECK(beyond_its_links.ask_again_after() > 40s);
+    CHECK(beyond_its_links.give_up_after() > 120s);
+}
