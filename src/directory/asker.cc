@@ -53,7 +53,7 @@ bool Asker::take(Question& q, const wire::LookupReply& reply) const {
 }
 
 bool Asker::ask_next(Instant now, RequestId request, Question& q, Outbox& out) {
-    q.next_at = now + mesh_.options.owner_timeout;
+    q.next_at = now + mesh_.table.in_a_crowd(mesh_.options.owner_timeout);
     if (q.to_ask.empty()) return !q.waiting.empty();
     const auto owner = q.to_ask.front();
     q.to_ask.erase(q.to_ask.begin());

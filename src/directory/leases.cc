@@ -19,10 +19,10 @@ bool Leases::ask_next(Instant now, Question& question, Outbox& out) {
         out.emplace_back(said(question, nobody ? answer_alone(question.ask) : answer(now, mesh_.self, question.ask)));
         return true;
     }
-    question.asked = question.to_ask.front();
+    question.asked.push_back(question.to_ask.front());
     question.to_ask.erase(question.to_ask.begin());
-    question.next_at = now + mesh_.options.owner_timeout;
-    out.emplace_back(Send{question.asked, question.ask});
+    question.next_at = now + mesh_.table.in_a_crowd(mesh_.options.owner_timeout);
+    out.emplace_back(Send{question.asked.back(), question.ask});
     return false;
 }
 
@@ -81,7 +81,8 @@ void Leases::on_ask(Instant now, const NodeId& from, const wire::LeaseAsk& messa
 
 void Leases::on_reply(const NodeId& from, const wire::LeaseReply& message, Outbox& out) {
     const auto at = open_.find(message.request);
-    if (at == open_.end() || at->second.asked != from || at->second.ask.subject != message.subject) return;
+    if (at == open_.end() || at->second.ask.subject != message.subject) return;
+    if (std::ranges::count(at->second.asked, from) == 0) return;
     out.emplace_back(said(at->second, message));
     open_.erase(at);
 }
@@ -96,7 +97,7 @@ void Leases::on_unreachable(Instant now, const NodeId& node, Outbox& out) {
     for (auto it = open_.begin(); it != open_.end();) {
         Question& question = it->second;
         std::erase(question.to_ask, node);
-        const bool over = question.asked == node && ask_next(now, question, out);
+        const bool over = question.asked.back() == node && ask_next(now, question, out);
         it = over ? open_.erase(it) : std::next(it);
     }
 }

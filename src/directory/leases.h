@@ -35,7 +35,7 @@ class Leases {
         LookupId id = 0;
         wire::LeaseAsk ask;
         std::vector<NodeId> to_ask;  // highest in rank first
-        NodeId asked;
+        std::vector<NodeId> asked;   // the last one is waited for; a late answer of another is as good
         Instant next_at = Instant::never();
         bool by_deputy = false;
     };

@@ -23,9 +23,8 @@ std::vector<Holder> Mesh::choose(std::vector<Holder> holders, const NodeId& aske
     });
     rng.shuffle(holders);
     const auto zone = zone_of(asker);
-    const auto far = [&](const Holder& h) { return zone_of(h.node) != zone; };
-    const auto near_first = [&](const Holder& a, const Holder& b) { return far(a) < far(b); };
-    std::ranges::stable_sort(holders, near_first);
+    const auto near = [&](const Holder& h) { return zone_of(h.node) == zone; };
+    std::ranges::stable_partition(holders, near);
     if (intent == Intent::ask) {
         std::ranges::stable_partition(holders, [](const Holder& h) { return h.kind == HolderKind::home; });
         holders.resize(std::min(holders.size(), limit));
@@ -42,14 +41,13 @@ std::vector<Holder> Mesh::choose(std::vector<Holder> holders, const NodeId& aske
         std::vector<Holder> rest(split, holders.end());
         holders.erase(split, holders.end());
         rng.shuffle(rest);
-        std::ranges::stable_sort(rest, near_first);
         // Nor could a zone whose nodes know only each other: each fetches its share from the other zones.
-        const auto abroad = std::ranges::find_if(rest, far);
+        const auto abroad = std::ranges::stable_partition(rest, near).begin();
         const auto for_sure = std::min(static_cast<std::ptrdiff_t>(limit / kFarOneIn), rest.end() - abroad);
         std::rotate(rest.begin(), abroad, abroad + for_sure);
         rest.resize(limit - kept);
         holders.insert(holders.end(), rest.begin(), rest.end());
-        std::ranges::stable_sort(holders, near_first);
+        std::ranges::stable_partition(holders, near);
     }
     return holders;
 }

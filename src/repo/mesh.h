@@ -39,6 +39,11 @@ struct Mesh {
     /// It knows of nobody else, and had no row when one spoke to it as to an owner: it is no mesh of its own.
     bool newcomer = false;
 
+    /// Those of `options`, or longer in a large mesh.
+    [[nodiscard]] Duration hedge_delay() const { return table.in_a_crowd(options.hedge_delay); }
+    [[nodiscard]] Duration read_timeout() const { return table.in_a_crowd(options.read_timeout, kOwnersPerShard); }
+    [[nodiscard]] Duration write_timeout() const { return table.in_a_crowd(options.write_timeout, kOwnersPerShard); }
+
     /// Owners that must answer a read.
     [[nodiscard]] std::size_t voices_of_read(std::size_t owners) const {
         return owners == 2 && (told_at < both_until || counts_fewer()) ? 2 : read_quorum(owners);
@@ -123,7 +128,7 @@ struct Mesh {
     /// At least half of the members that it knows of. Who asks one that has met fewer may not know of the others,
     /// and would take the word of the two for that of the mesh.
     [[nodiscard]] bool met_half() const {
-        const auto known = table.candidates();
+        const auto& known = table.candidates();
         const auto seen = std::ranges::count_if(
             known, [&](const NodeId& node) { return node == self || met.contains(node); });
         return static_cast<std::size_t>(seen) * 2 >= known.size();

@@ -55,8 +55,8 @@ void Reader::begin(Instant now, std::vector<Token> tokens, std::string repositor
     read.repository = std::move(repository);
     read.shard = shard_of_name(read.repository);
     read.query = std::move(query);
-    read.deadline = mutant(Mutant::read_without_deadline) ? Instant::never() : now + mesh_.options.read_timeout;
-    read.last_round = now + kRounds * mesh_.options.read_timeout;
+    read.deadline = mutant(Mutant::read_without_deadline) ? Instant::never() : now + mesh_.read_timeout();
+    read.last_round = now + kRounds * mesh_.read_timeout();
     round(now, std::move(read), out);
 }
 
@@ -92,7 +92,7 @@ void Reader::round(Instant now, Read read, Outbox& out) {
     read.waiting.clear();
     read.trouble.clear();
     read.hedges = 0;
-    read.hedge_at = now + mesh_.options.hedge_delay;
+    read.hedge_at = now + mesh_.hedge_delay();
     const auto it = open_.emplace(request, std::move(read)).first;
     ask_self(it->second);
     if (enough(it->second)) return join(now, it, out);
@@ -288,7 +288,7 @@ void Reader::join(Instant now, Open::iterator it, Outbox& out) {
     if (bound && !full && left == 0) {
         // A page may lie behind thousands of deleted rows: each round has its own time, and brings it nearer.
         read.query.after = *bound;
-        read.deadline = now + mesh_.options.read_timeout;
+        read.deadline = now + mesh_.read_timeout();
         if (now < read.last_round) return round(now, std::move(read), out);
         return end(read, tl::unexpected<Error>(missing(read)), false, out);
     }
@@ -362,7 +362,7 @@ void Reader::on_deadline(Instant now, Outbox& out) {
         } else {
             let_next(read);
             read.leads = false;
-            read.hedge_at = now + mesh_.options.hedge_delay;
+            read.hedge_at = now + mesh_.hedge_delay();
             if (++read.hedges % kHedgesToAskAgain == 0) {
                 for (const auto& owner : read.waiting) read.trouble[owner] = "no answer";
                 read.waiting.clear();

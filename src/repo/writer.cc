@@ -50,7 +50,7 @@ void Writer::put(Instant now, Token token, std::string_view repository, std::vec
     write.token = token;
     write.repository = repository;
     write.shard = shard_of_name(repository);
-    write.deadline = now + mesh_.options.write_timeout;
+    write.deadline = now + mesh_.write_timeout();
     write.stamp = mesh_.hlc.tick(mesh_.wall_ms);
     write.parts.emplace_back();
     std::size_t cost = 0;

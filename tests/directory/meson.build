@@ -1,6 +1,6 @@
 test('directory', executable(
   'directory_test',
-  'holders_test.cc',
+  'crowd_test.cc', 'holders_test.cc',
   'lease_book_test.cc', 'leases_test.cc',
   'lookup_test.cc',
   'shares_test.cc',
