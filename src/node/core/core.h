@@ -99,6 +99,7 @@ class Core final : private transfer::LocalBlobs {
     [[nodiscard]] const Handoff& handoff() const { return handoff_; }
     [[nodiscard]] store::Store& store() { return parts_.store; }
     [[nodiscard]] const gossip::Gossip& gossip() const { return parts_.gossip; }
+    [[nodiscard]] std::size_t member_count() const { return parts_.owners.size(); }
     [[nodiscard]] const transfer::Transfer& transfer() const { return parts_.transfer; }
     [[nodiscard]] const directory::Directory& directory() const { return parts_.directory; }
     [[nodiscard]] const repo::Repo& repo() const { return parts_.repo; }

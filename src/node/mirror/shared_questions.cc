@@ -1,6 +1,7 @@
 #include "node/mirror/shared_questions.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/hash.h"
 #include "base/log.h"
@@ -12,8 +13,10 @@ using wire::Told;
 
 constexpr std::size_t kOpenMax = 4096;
 constexpr Duration kLookAgain = 100ms;  // while another node asks
-/// Before this node asks as well: the road of the other one to the registry may be worse, or it may be a liar.
+constexpr Duration kLookOfEach = 200us;  // member, if that is longer: all look at one owner
+/// Before more nodes ask: the road of the other one to the registry may be worse, or it may be a liar.
 constexpr Duration kTrustOther = 2s;
+constexpr std::int64_t kRoundsToAll = 8;
 constexpr Duration kShortest = 1s;     // what one node was told a moment ago is good for all that wait with it
 constexpr Duration kHearAgain = 1s;    // whether a registry rests
 constexpr Duration kPassOver = 5s;
@@ -49,6 +52,7 @@ void SharedQuestions::ask(const std::string& key, Duration lives, Done done, std
     core_.later(deadline_ * 19 / 20, [=, this] {
         const auto late = open_.find(key);
         if (late == open_.end() || late->second.number != number) return;
+        if (late->second.round > 0 && !late->second.apart) pass_over(key);  // as those will that asked in vain
         end(key, fail(Errc::timeout, "upstream did not answer in time"));
     });
     take_turn(key, number, outside);
@@ -68,16 +72,35 @@ void SharedQuestions::take_turn(const std::string& key,
         const bool believed = doubted == nullptr || core_.now() >= *doubted;
         // Told by a node with other rules for this tag, perhaps: the time that is left does not say when it was asked.
         const bool too_old = said.word.told == Told::here && said.word.lives > std::max(question.lives, kShortest);
-        const bool too_long = core_.now() >= question.since + std::min(kTrustOther, deadline_ / 2);
-        if (!believed || too_old || too_long || said.granted) return hear_of_rest(key, outside);
+        if (!believed || too_old || said.granted) return hear_of_rest(key, outside);
         switch (said.word.told) {
-            case Told::nothing: return core_.later(kLookAgain, [=, this] { take_turn(key, number, outside); });
+            case Told::nothing: return wait_or_join(key, at->second, outside);
             case Told::here: known_.put(key, core_.now() + said.word.lives); return end(key, {});
             case Told::missing:
                 return end(key, fail(Errc::not_found, "upstream has no such thing, as it told another node just now"));
             case Told::not_now:
                 return end(key, fail(Errc::unavailable, "upstream refused the same to another node just now"));
         }
+    });
+}
+
+/// Not all that wait: a registry that is only slow would be asked by the whole mesh. One, then four more, sixteen.
+void SharedQuestions::wait_or_join(const std::string& key, Question& question, const std::function<void()>& outside) {
+    const std::uint64_t number = question.number;
+    const auto wait = [=, this] {
+        const Duration pause = std::clamp<Duration>(kLookOfEach * core_.member_count(), kLookAgain, kShortest / 2);
+        core_.later(pause, [=, this] { take_turn(key, number, outside); });
+    };
+    const auto round = (core_.now() - question.since) / std::min(kTrustOther, deadline_ / 2);
+    if (std::exchange(question.round, round) == round) return wait();
+    const std::uint64_t places = std::uint64_t{1} << (2 * std::min<std::int64_t>(round - 1, kRoundsToAll));
+    const std::uint64_t place = places + xxh3_64(core_.store().identity().node.bytes) % places;
+    core_.ask_lease(subject_of(key + " apart " + std::to_string(place)), [=, this](const directory::LeaseSaid& said) {
+        if (!said.granted) return wait();
+        const auto at = open_.find(key);
+        if (at == open_.end() || at->second.number != number) return core_.give_back_lease(said.subject);
+        at->second.apart = said.subject;
+        hear_of_rest(key, outside);
     });
 }
 
@@ -125,6 +148,7 @@ void SharedQuestions::answer(const std::string& key, const Status& said, directo
 void SharedQuestions::end(const std::string& key, const Status& said) {
     const auto question = open_.extract(key);
     if (question.empty()) return;
+    if (const auto& apart = question.mapped().apart) core_.give_back_lease(*apart);
     for (const Done& done : question.mapped().waiting) done(said);
 }
 

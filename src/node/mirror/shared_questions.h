@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -42,6 +43,8 @@ class SharedQuestions {
         Instant since;
         Duration lives{};
         std::vector<Done> waiting;
+        std::int64_t round = 0;       // of waiting for others
+        std::optional<Digest> apart;  // the lease by which this node asks beside them
     };
     struct Registry {
         Instant rests_until{};
@@ -49,6 +52,7 @@ class SharedQuestions {
     };
 
     void take_turn(const std::string& key, std::uint64_t number, const std::function<void()>& outside);
+    void wait_or_join(const std::string& key, Question& question, const std::function<void()>& outside);
     void hear_of_rest(const std::string& key, const std::function<void()>& then);
     void end(const std::string& key, const Status& said);
 

@@ -104,6 +104,26 @@ TEST_CASE("a node that keeps a question and never answers holds up a client for 
     CHECK(node.last() == Errc::timeout);  // nor did the registry answer this one
 }
 
+TEST_CASE("beside a node that is late one more asks, and others only after as long again") {
+    // All that waited asked after two seconds: thousands, of a registry that was slow already.
+    Questioner node;
+    hear(node.core, kTag, false);
+    hear(node.core, kTag + " apart 1", false);
+    node.ask(kTag);
+    node.pass(3500ms);
+    CHECK(node.outside == 0);
+    SUBCASE("its late answer is taken") {
+        hear(node.core, kTag, true, wire::Told::here, 60s);
+        node.pass(1s);
+        CHECK(node.told.size() == 1);
+        CHECK(node.outside == 0);
+    }
+    SUBCASE("neither answers") {
+        node.pass(1s);
+        CHECK(node.outside == 1);
+    }
+}
+
 TEST_CASE("an answer that another node takes for longer than this one may is not believed") {
     // After a restart with a shorter time for this tag, members that still have the longer one must not hold it back.
     Questioner node;
