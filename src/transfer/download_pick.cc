@@ -123,6 +123,7 @@ bool Download::request_one(Instant now, Outbox& out) {
 bool Download::take_offer(Instant now, Outbox& out) {
     for (auto& [node, neighbour] : swarm_.all()) {
         auto& offered = neighbour.offered;
+        if (offered.empty() || context_.peer(node).outstanding() >= context_.options.inbound_max) continue;
         for (auto it = offered.begin(); it != offered.end();) {
             const ChunkIndex chunk = *it;
             if (have_.has(chunk) || requests_.asked(node, chunk)) {

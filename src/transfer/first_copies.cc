@@ -7,6 +7,7 @@ namespace {
 
 constexpr std::uint32_t kSharesMax = 64;  // of a blob's chunks, each offered by one whole copy; or by several
 constexpr ChunkIndex kLate = 16;          // chunks of each holder: readers wait for the first one that is missing
+constexpr ChunkIndex kLeftAtEnd = 64;     // chunks
 constexpr std::size_t kEnoughCopies = 6;  // or at a quarter of the takers
 constexpr unsigned kMayBeAtLiars = 2;     // copies of one chunk
 
@@ -108,7 +109,8 @@ std::optional<ChunkIndex> FirstCopies::next_new(const ChunkMap& here, const Chun
         if (!late) late = i;
         other = i;
     }
-    return other;
+    // With so much left when this one's share is out, the others may not be there at all.
+    return given_.count() - given_.set_count() > kLeftAtEnd ? late : other;
 }
 
 std::optional<ChunkIndex> FirstCopies::next_scarce(const ChunkMap& has, std::size_t takers) {

@@ -145,6 +145,7 @@ void Seeder::on_interest(Instant now, const NodeId& from, const wire::Interest& 
 void Seeder::begin_anew(Seed& seed) {
     seed.pass_over = false;
     seed.newcomers = 0;
+    seed.stalls_ended.clear();
     seed.first_copies.forget_place();
 }
 
@@ -168,6 +169,12 @@ void Seeder::note_copy(Seed& seed, Leech& leech, ChunkIndex chunk) {
 
 void Seeder::forget_copy(Seed& seed, Leech& leech, ChunkIndex chunk) {
     if (leech.has.clear(chunk) && seed.offering) seed.first_copies.on_copy_gone(chunk);
+}
+
+void Seeder::forget_copies(Seed& seed, Leech& leech) {
+    for (ChunkIndex i = leech.has.first_set(); i < leech.has.count(); i = leech.has.first_set(i + 1)) {
+        forget_copy(seed, leech, i);
+    }
 }
 
 void Seeder::note_map(Seed& seed, const NodeId& node, Leech& leech, const ChunkMap& has) {
@@ -214,6 +221,7 @@ void Seeder::on_done(Instant now, const NodeId& from, const Digest& digest, Outb
     const auto leech = seed.leeches.find(from);
     if (!seed.here.full() && leech != seed.leeches.end()) {
         close_offers(seed, from, {}, false);
+        forget_copies(seed, leech->second);
         leech->second.declined = true;
     } else {
         leave(seed, from, false);
@@ -248,10 +256,7 @@ void Seeder::leave(Seed& seed, const NodeId& node, bool finished) {
         seed.finished.push_back(node);
         if (seed.finished.size() > kFinishedMax) seed.finished.pop_front();
     } else if (seed.offering) {
-        for (ChunkIndex i = it->second.has.first_set(); i < it->second.has.count();
-             i = it->second.has.first_set(i + 1)) {
-            forget_copy(seed, it->second, i);
-        }
+        forget_copies(seed, it->second);
     }
     seed.leeches.erase(it);
 }

@@ -119,6 +119,7 @@ class Seeder {
     void send_map(const NodeId& to, const Digest& digest, const Seed& seed, Outbox& out);
     static void note_copy(Seed& seed, Leech& leech, ChunkIndex chunk);
     static void forget_copy(Seed& seed, Leech& leech, ChunkIndex chunk);
+    static void forget_copies(Seed& seed, Leech& leech);
     static void on_refuted(Seed& seed);
     static void note_map(Seed& seed, const NodeId& node, Leech& leech, const ChunkMap& has);
     static void leave(Seed& seed, const NodeId& node, bool finished);
@@ -138,6 +139,7 @@ class Seeder {
     [[nodiscard]] std::size_t offers_that_wait(const Seed& seed) const;
     /// Of all blobs.
     [[nodiscard]] std::size_t open_offers() const;
+    [[nodiscard]] bool hoards(const Seed& seed, const NodeId& node) const;
     [[nodiscard]] bool may_offer(Instant now, const Seed& seed) const;
     [[nodiscard]] bool passes_on(Instant now, const NodeId& node) const;
     [[nodiscard]] OfferTurn::Node standing_of(Instant now, const Seed& seed, const NodeId& node,

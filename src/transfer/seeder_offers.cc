@@ -84,6 +84,12 @@ std::size_t Seeder::open_offers() const {
     return open;
 }
 
+bool Seeder::hoards(const Seed& seed, const NodeId& node) const {
+    std::ptrdiff_t open = 0;
+    for (const Digest& blob : context_.offering) open += std::ranges::count(seeds_.at(blob).open, node, &OpenOffer::to);
+    return static_cast<std::size_t>(open) * 2 >= offers_that_wait(seed) * OfferTurn::kUnconfirmedEach;
+}
+
 bool Seeder::may_offer(Instant now, const Seed& seed) const {
     const std::size_t most = offers_that_wait(seed);
     const Duration slow = pace_.slow_after();
@@ -222,6 +228,7 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const wire::GetC
     UnofferedRequest request{.urgent = ask.urgent,
                              .stalled = ask.stalled && std::ranges::count(seed.stalls_ended, from) == 0,
                              .open_to_asker = leech->second.open,
+                             .asker_hoards = hoards(seed, from),
                              .room = may_offer(now, seed),
                              .all_offered = all_offered(seed),
                              .between_offers = seed.open.empty(),

@@ -237,7 +237,11 @@ void Transfer::on_complete_blob(Instant now, const Digest& digest, std::uint64_t
     Download* download = impl_->find(digest);
     if (download == nullptr) return;
     // Whole by another way: neighbours learn it as from a download that ended well.
-    if (!download->size() || *download->size() == size) impl_->seeder.adopt(now, digest, size, download->swarm());
+    if (!download->size() || *download->size() == size) {
+        impl_->seeder.adopt(now, digest, size, download->swarm());
+    } else {
+        impl_->seeder.on_blob_gone(digest, out);
+    }
     impl_->announce_whole(*download, size, out);
     download->stop_quietly(out);
     impl_->downloads.erase(digest);

@@ -14,6 +14,7 @@ struct UnofferedRequest {
     bool urgent = false;            // a reader waits for the chunk
     bool stalled = false;           // the node that asks (urgency.h), and it has got no chunk for that yet
     std::size_t open_to_asker = 0;  // offers that the node that asks was not sent yet
+    bool asker_hoards = false;      // it has not confirmed half as many offers, of all blobs, as may be open
 
     bool room = false;         // the source may open another offer
     bool all_offered = false;  // and has no chunk, of any blob, to make one of
@@ -43,7 +44,7 @@ struct UnofferedRequest {
     }
 
     [[nodiscard]] bool is_served() const {
-        if (between_offers || under_way || open_to_asker >= kOpenEach) return false;
+        if (between_offers || under_way || open_to_asker >= kOpenEach || asker_hoards) return false;
         // Copies at nodes that do not pass them on are no other source for a reader that waits.
         if (has_copy && (just_taken || !(urgent || source_is_idle()))) return false;
         return urgent || stuck || room;

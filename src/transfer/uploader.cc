@@ -16,6 +16,7 @@ constexpr Duration kRefusalsStall = 250ms;  // where a chunk takes so long, a fe
 bool Uploader::on_get_chunk(Instant now, const NodeId& from, const wire::GetChunk& message, Precedence precedence,
                             const std::vector<NodeId>& instead, Outbox& out) {
     if (find(from, message.request) != serves_.end()) return true;
+    start_waiting(now, out);  // slots come free with time alone, too
     const auto of_asker = static_cast<std::size_t>(std::ranges::count(serves_, from, &Serve::to));
     const auto waits = static_cast<std::size_t>(std::ranges::count_if(
         serves_, [&](const Serve& s) { return s.to == from && !s.active; }));
@@ -35,8 +36,10 @@ bool Uploader::on_get_chunk(Instant now, const NodeId& from, const wire::GetChun
 
 /// Who takes its chunk much more slowly than others, or not at all, keeps no slot from them.
 bool Uploader::holds_slot(Instant now, const Serve& serve) const {
-    return serve.active && now < serve.started + std::max<Duration>(kSlowServeMin, usual_ * kSlowServe);
+    return serve.active && now < serve.started + slow_after();
 }
+
+Duration Uploader::slow_after() const { return std::max<Duration>(kSlowServeMin, usual_ * kSlowServe); }
 
 std::size_t Uploader::slots_in_use(Instant now) const {
     return static_cast<std::size_t>(std::ranges::count_if(serves_, [&](const Serve& s) { return holds_slot(now, s); }));
@@ -132,7 +135,7 @@ std::optional<Uploader::Served> Uploader::on_served(Instant now, const NodeId& t
     const auto it = find(to, request);
     if (it == serves_.end() || !it->active) return {};
     const Served served{it->ask.digest, it->ask.chunk, ChunkGrid(it->ask.size).size_of(it->ask.chunk)};
-    const Duration took = now - it->started;
+    const Duration took = std::min(now - it->started, slow_after());
     // What stood still until it was given up is not usual, or the next ones would stand still for as long.
     if (ok) {
         usual_ = usual_.count() == 0 ? took : usual_ + (took - usual_) / 8;

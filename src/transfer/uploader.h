@@ -52,6 +52,7 @@ class Uploader {
         std::uint32_t window = 0;  // bytes (send_window.h)
     };
     [[nodiscard]] bool holds_slot(Instant now, const Serve& serve) const;
+    [[nodiscard]] Duration slow_after() const;
     [[nodiscard]] std::size_t slots_in_use(Instant now) const;
     [[nodiscard]] bool is_urgent(Instant now, const wire::GetChunk& ask) const;
     [[nodiscard]] bool may_start(Instant now, std::size_t in_use, const Serve& serve) const;

@@ -68,6 +68,15 @@ TEST_CASE("a chunk of another copy's share is offered when that is far behind: r
     CHECK(next() == 0U);
 }
 
+TEST_CASE("who tells of 64 whole copies that are not there does not have the blob offered backwards") {
+    FirstCopies first(1024);
+    Keepers keepers;
+    first.begin_pass();
+    first.on_place(64, 0);
+    for (ChunkIndex own = 0; own < 1024; own += 64) first.on_given(own);
+    CHECK(first.next(Instant{}, ChunkMap(1024, true), ChunkMap(1024), {}, keepers) == 1U);
+}
+
 TEST_CASE_FIXTURE(Pass, "what one taker has that is far ahead is offered all the same; not what most have") {
     first.on_place(2, 0);
     for (ChunkIndex i = 0; i < 8; ++i) first.on_copy(i, kTakers, 8);

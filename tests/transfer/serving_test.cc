@@ -323,6 +323,27 @@ TEST_CASE("a node that keeps nothing declines the offers of who fetches, and hea
     CHECK(told == 8);
 }
 
+TEST_CASE("a fetcher offers a chunk again whose only taker has given up") {
+    Fetcher rig;
+    rig.comes(0);
+    const NodeId taker = rig.sent<wire::Offer>().at(0).first;
+    rig.take(taker, 0);
+    rig.out.clear();
+    rig.core.on_message(rig.now, taker, wire::Done{rig.digest}, rig.out);
+    REQUIRE(rig.sent<wire::Offer>().size() == 1);
+    CHECK(rig.sent<wire::Offer>()[0].second.chunk == 0);
+}
+
+TEST_CASE("a blob that is pushed while it is fetched under a wrong size is shared out by its true one") {
+    Fetcher rig;
+    rig.comes(0);
+    rig.store.size = rig.grid.blob_size() * 2;
+    rig.core.on_complete_blob(rig.now, rig.digest, *rig.store.size, rig.out);
+    rig.core.on_message(rig.now, node(1), wire::Interest{rig.digest, *rig.store.size, 0}, rig.out);
+    CHECK(rig.said().size == *rig.store.size);
+    CHECK(rig.said().complete);
+}
+
 TEST_CASE("each crowd is offered the chunks, whoever had them before") {
     // A pushed blob's second home has it from the first one, and then neither of them offered it to anybody.
     CoreRig rig(64);

@@ -186,3 +186,25 @@ TEST_CASE("stalled nodes get a slot each beyond the eight, up to twenty") {
     rig.ask(22, 1, false, true);
     CHECK(rig.served() == 21);  // they keep no offer waiting
 }
+
+TEST_CASE("a node that fills all slots again and again, and takes nothing, does not pass one that waits") {
+    UploaderRig rig;
+    for (RequestId r = 1; r <= 8; ++r) rig.ask(1, r, true);
+    rig.ask(2, 1);
+    rig.now = rig.now + 2s;
+    for (RequestId r = 9; r <= 16; ++r) rig.ask(1, r, true);
+    CHECK(rig.uploader.on_served(rig.now, UploaderRig::node(2), 1, true, rig.out));
+}
+
+TEST_CASE("one chunk that took half a minute does not let the next ones that stand keep their slots for longer") {
+    UploaderRig rig;
+    for (const Duration took : {Duration(10ms), Duration(30s)}) {
+        rig.ask(1, 1);
+        rig.now = rig.now + took;
+        REQUIRE(rig.uploader.on_served(rig.now, UploaderRig::node(1), 1, true, rig.out));
+    }
+    for (unsigned n = 1; n <= 8; ++n) rig.ask(n, n, true);
+    rig.now = rig.now + 5s;
+    rig.ask(9, 9);
+    CHECK(rig.uploader.active() == 9);
+}
