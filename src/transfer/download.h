@@ -168,6 +168,7 @@ class Download {
     void lose_neighbour(Instant now, const NodeId& node, Outbox& out);
     void look_up(Instant now, Outbox& out);
     [[nodiscard]] bool few_sources() const;
+    [[nodiscard]] bool is_long_from_whole_copies(Instant now) const;
     [[nodiscard]] bool useful(const Neighbour& neighbour) const;
     [[nodiscard]] bool has_source(Instant now) const;
     /// Of any missing chunk in the range.

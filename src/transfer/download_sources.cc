@@ -198,6 +198,12 @@ bool Download::few_sources() const {
     return true;
 }
 
+/// They may all be slow, and another holder or a registry quicker. A crowd does not ask: it is thousands.
+bool Download::is_long_from_whole_copies(Instant now) const {
+    const auto whole = std::ranges::count_if(swarm_.all(), [](const auto& entry) { return entry.second.complete; });
+    return now >= since_ + context_.options.lookup_max && whole * 2 >= std::ssize(swarm_.all());
+}
+
 bool Download::useful(const Neighbour& neighbour) const {
     if (neighbour.complete) return true;
     const std::vector<ChunkIndex> waited_for = heads_passing();

@@ -19,7 +19,7 @@ void Download::tick(Instant now, Outbox& out) {
     if (over_) return;
     if (now >= haves_due()) flush_haves(out);
     if (now >= next_lookup_) {
-        if (few_sources()) {
+        if (few_sources() || is_long_from_whole_copies(now)) {
             look_up(now, out);
         } else {
             next_lookup_ = now + context_.options.lookup_max;

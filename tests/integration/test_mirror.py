@@ -541,6 +541,33 @@ def test_the_only_node_that_has_it_is_slow():
             equal(upstream.count("GET", digest_of(layer)), 1, "questions to the registry")
 
 
+def test_three_nodes_have_it_and_all_are_slow():
+    with mirrored(4) as (mesh, upstream):
+        layer = os.urandom(90_000_000)
+        upstream.push_manifest("library/app", "v1", [layer])
+        upstream.push_manifest("library/other", "v1", [os.urandom(20_000_000)])
+        pull(mesh[4], "library/other", "v1")  # so it knows how quick the registry is
+        for node in mesh.nodes[:3]:
+            pull(node, "library/app", "v1")
+        for node in mesh.nodes[:3]:
+            node.stop()
+            mesh.restart(node, "--upload-limit", "1MiB")
+            mesh.settle()
+        upstream.forget()
+        pull(mesh[4], "library/app", "v1")
+        equal(upstream.count("GET", digest_of(layer)), 1, "questions to the registry")
+
+
+def test_a_registry_that_takes_three_seconds_for_a_tag_is_not_asked_by_every_node():
+    with mirrored(6) as (mesh, upstream):
+        upstream.push_manifest("library/app", "v1", [b"a layer"])
+        upstream.forget()
+        answers_from = time.monotonic() + 3
+        upstream.holds_back = lambda _: time.monotonic() < answers_from
+        at_once([lambda n=node: pull(n, "library/app", "v1") for node in mesh.nodes])
+        check(upstream.count("HEAD", "/manifests/v1") <= 2, upstream.asked)
+
+
 def test_the_fetching_node_dies():
     """Another one goes on from the chunks that are there."""
     with mirrored(4) as (mesh, upstream):
