@@ -6,6 +6,7 @@
 #include <optional>
 #include <vector>
 
+#include "transfer/blob_turns.h"
 #include "transfer/chain_server.h"
 #include "transfer/context.h"
 #include "transfer/download.h"
@@ -21,7 +22,7 @@ struct Transfer::Impl {
     Uploader uploader;
     Seeder seeder;
     std::map<Digest, std::unique_ptr<Download>> downloads;
-    std::size_t turn = 0;
+    BlobTurns turns;
     LimitShare limit_share;
     bool held_back = false;  // a download has something to ask for, and the limit of this node lets it not
     Instant ran{};

@@ -6,9 +6,6 @@
 namespace fastreg::transfer {
 namespace {
 
-/// Every download may have so many requests outstanding, whatever the others hold.
-constexpr std::size_t kEachDownload = 2;
-
 bool ask_or_idle(Instant now, Download& download, Outbox& out) {
     download.idle = !download.request_one(now, out);
     if (!download.idle) download.plan_wake(now);
@@ -64,10 +61,7 @@ void Transfer::Impl::fill(Instant now, Outbox& out) {
     }
     if (waiting.empty()) return;
     if (const auto& pacer = context.options.receiving; pacer && pacer->limited()) return fill_paced(now, waiting, out);
-    std::rotate(waiting.begin(), waiting.begin() + static_cast<std::ptrdiff_t>(turn++ % waiting.size()),
-                waiting.end());
-    // The one with the least under way goes first: a place that comes free changes hands.
-    std::ranges::stable_sort(waiting, {}, [](const Download* d) { return d->counted(); });
+    turns.line_up(waiting, &Download::counted);
     for (bool sent = true; sent;) {
         sent = false;
         for (Download* download : waiting) {
@@ -87,9 +81,10 @@ void Transfer::Impl::fill_paced(Instant now, std::vector<Download*>& waiting, Ou
 }
 
 bool Transfer::Impl::has_room(const Download& download) const {
-    if (context.in_flight >= context.options.outstanding_max) return false;
-    if (context.in_flight < download.outstanding_limit()) return true;
-    return download.counted() < kEachDownload;
+    return BlobTurns::has_room({.of_blob = download.counted(),
+                                .of_node = context.in_flight,
+                                .wanted = download.outstanding_limit(),
+                                .most = context.options.outstanding_max});
 }
 
 void Transfer::Impl::reap(Instant now, Outbox& out) {
