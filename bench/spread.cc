@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <bit>
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
@@ -14,6 +15,7 @@
 #include <vector>
 
 #include "tests/transfer/swarm_sim.h"
+#include "transfer/send_window.h"
 
 using namespace fastreg;
 using namespace fastreg::transfer;
@@ -35,7 +37,7 @@ constexpr std::string_view kConditions[] = {"slow", "unequal", "deaths",  "stops
                                             "full", "liars",   "fetcher", "zones", "thin"};
 using Conditions = std::set<std::string_view>;
 
-/// What is wrong with this node under these conditions; `after`: some time between the start and the bound.
+/// What is wrong with this node under these conditions; `after`: some time between the start and the end.
 Fault fault_of(const Conditions& conditions, std::size_t node, Instant start, Duration after) {
     Fault fault;
     if (conditions.contains("unequal")) fault.uplink = node % 2 == 0 ? 0.5 : 1.5;
@@ -84,7 +86,7 @@ int main(int argc, char** argv) {
     const double ahead = std::clamp(speed / 1000, 32.0 * 1024, 4.0 * 1024 * 1024);
     options.socket_buffer = static_cast<std::uint64_t>(ahead * kChunkSizeMin / static_cast<double>(grid.chunk_size()));
     options.messages_have_size = true;
-    options.window_turns = true;
+    options.window_turns = grid.chunk_size() <= SendWindow::kShortUpTo;  // the cores see the least ones
     options.message_time = 10us;
     options.rack = kRack;
     options.rtt = std::chrono::microseconds(std::strtol(argv[4], nullptr, 10));
@@ -95,16 +97,19 @@ int main(int argc, char** argv) {
     SwarmSim sim(options);
     if (conditions.contains("fetcher")) sim.fault(0).dies = sim.now() + options.blob_time * 3 / 10;
     Rng moments(options.seed);
-    std::vector<std::size_t> counted;  // honest, with a whole uplink or half of one, and alive to the end
+    // About as long as it takes: each doubling of the nodes adds some chunks' time.
+    const auto start_takes = static_cast<std::int64_t>(6 * std::bit_width(options.nodes));
+    const Duration whole_run = options.blob_time * (options.chunks + start_takes) / options.chunks;
+    std::vector<std::size_t> honest;  // and alive to the end
     std::set<NodeId> liars;
     for (std::size_t node = 1; node <= options.nodes; ++node) {
-        const Duration after = options.blob_time * static_cast<std::int64_t>(moments.below(1000)) / 1000;
+        const Duration after = whole_run * static_cast<std::int64_t>(moments.below(1000)) / 1000;
         const Fault& fault = sim.fault(node) = fault_of(conditions, node, sim.now(), after);
         fault.forged_chain ? sim.make_complete(node) : sim.add_reader(node);
         if (fault.bad_chunks || fault.forged_chain || fault.silent || fault.trickles || fault.withholds_last) {
             liars.insert(sim.id(node));
-        } else if (!fault.dies && !fault.stops && fault.uplink >= 0.5) {
-            counted.push_back(node);
+        } else if (!fault.dies && !fault.stops) {
+            honest.push_back(node);
         }
     }
 
@@ -134,9 +139,10 @@ int main(int argc, char** argv) {
     if (watched) std::fprintf(stderr, "\n");
 
     std::vector<double> took;
-    Duration stall{};
+    Duration stall{}, first_payload{};
     std::set<NodeId> liars_named, honest_named;
-    for (const std::size_t node : counted) {
+    for (const std::size_t node : honest) {
+        first_payload = std::max(first_payload, sim.outcome(node).first_payload);
         stall = std::max(stall, sim.outcome(node).stall);
         for (const NodeId& id : sim.outcome(node).blamed) (liars.contains(id) ? liars_named : honest_named).insert(id);
         if (sim.outcome(node).completed) took.push_back(seconds_of(sim.outcome(node).took));
@@ -144,12 +150,16 @@ int main(int argc, char** argv) {
     std::ranges::sort(took);
     std::printf("{\"nodes\": %zu, \"chunks\": %u, \"link_s\": %.3f, \"unfinished\": %zu, \"duplicates\": %.5f, "
                 "\"source_sent\": %.4f, \"messages\": %llu, \"real_s\": %.1f,\n",
-                options.nodes, options.chunks, seconds_of(options.blob_time), counted.size() - took.size(),
+                options.nodes, options.chunks, seconds_of(options.blob_time), honest.size() - took.size(),
                 sim.ratios().duplicates, sim.sent(0), static_cast<unsigned long long>(sim.messages()),
                 std::chrono::duration<double>(std::chrono::steady_clock::now() - real).count());
     std::printf("\"liars_named\": %zu, \"honest_named\": %zu, \"crossed\": %.3f, \"stall_s\": %.3f,\n",
                 liars_named.size(), honest_named.size(), sim.crossed(), seconds_of(stall));
-    print_silent(sim, counted);
+    std::printf("\"first_payload_s\": %.3f,\n", seconds_of(first_payload));
+    // One at a hundredth is silent at times, and may be called so.
+    std::erase_if(honest, [&](std::size_t node) { return sim.fault(node).uplink < 0.5; });
+    if (!sim.fault(0).dies) honest.push_back(0);
+    print_silent(sim, honest);
     std::printf("\"dials\": %.1f,\n", static_cast<double>(sim.dials()) / static_cast<double>(options.nodes));
     print_list("took_s", took, ",");
     std::printf("\"step_s\": %.5f, \"parts\": [\n", seconds_of(step));

@@ -8,7 +8,6 @@ namespace fastreg::transfer {
 namespace {
 
 constexpr double kFast = 34e6 / 8;                 // bytes a second; above it a window gains nothing
-constexpr std::uint64_t kShortUpTo = 256U << 10U;  // beside a larger chunk the queue is short
 constexpr std::size_t kWindowFrom = 3;             // downloaders: the window of one would idle the link each round trip
 constexpr std::uint64_t kStretch = 32;             // chunks: four times what the sockets of all slots take at once
 constexpr Duration kQuick = 4ms;                   // for the least chunk: 260 Mbit/s

@@ -28,6 +28,7 @@ class SendWindow {
     [[nodiscard]] std::uint32_t bytes(Instant now, std::uint64_t length) const;
 
     static constexpr std::uint32_t kBytes = 18'500;  // two jumbo frames, which are acknowledged at once
+    static constexpr std::uint64_t kShortUpTo = 256U << 10U;  // bytes; beside a larger chunk the queue is short
 
   private:
     /// Chunks that went one way without a pause.

@@ -277,11 +277,9 @@ TEST_CASE("a third of the swarm dies and a tenth lies: the rest finishes with th
     const auto r = report(sim, "six of 20 die, two lie");
     CHECK(r.unfinished == 0);
     CHECK(r.max <= 2.5);
-    for (std::size_t n = 9; n <= 20; ++n) {
-        for (const NodeId& blamed : sim.outcome(n).blamed) {
-            CHECK((blamed == sim.id(1) || blamed == sim.id(2)));
-        }
-    }
+    std::set<NodeId> blamed;
+    for (std::size_t n = 9; n <= 20; ++n) blamed.insert(sim.outcome(n).blamed.begin(), sim.outcome(n).blamed.end());
+    CHECK(blamed == std::set{sim.id(1), sim.id(2)});
 }
 
 TEST_CASE("a quarter stops, one withholds the last chunk, a disk fills up: nobody else stands still for 500 ms") {
@@ -380,8 +378,10 @@ TEST_CASE("one node with a hundredth of the uplink does not hold up the others")
     const auto r = report(sim, "one of 16 at 1 %");
     CHECK(r.unfinished == 0);
     CHECK(r.p50 <= 1.25);
-    CHECK(r.max <= 1.8);
     CHECK(r.duplicates <= 0.03);
+    SwarmSim sound(small(16, 256));
+    sound.run(60s);
+    CHECK(r.max <= 1.05 * sound.ratios().max);
 }
 
 TEST_CASE("a slow node is demoted though no chunk of it ever arrives") {

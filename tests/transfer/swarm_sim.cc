@@ -5,12 +5,12 @@
 #include <utility>
 
 #include "swarm_sim_state.h"
+#include "transfer/pass_window.h"
 
 namespace fastreg::transfer {
 namespace {
 constexpr Duration kRevokeTakes = 5ms;  // a store gives the chunks of a refuted chain up
 constexpr unsigned kWindow = 4;  // quanta, and what fills the way there and back: TCP opens its window so far
-constexpr ChunkIndex kPassingWindow = 16;
 constexpr std::size_t kNearMembersTold = 200;  // who is unknown is near, too: that halves the memory of 10,000
 constexpr std::size_t kWholeForSure = 8;       // of the 50 in a look-up, as directory/mesh.cc has it
 constexpr std::size_t kSampled = 512;          // downloaders that an owner keeps, as directory/ledger.cc has it
@@ -213,7 +213,9 @@ Instant SwarmSim::behind_since(const Node& node) const {
 
 void SwarmSim::note_payload(Node& node) const {
     if (node.result.completed) return;  // a slow peer's answer may still come
-    if (node.moved != Instant::never() && now_ - node.moved > node.result.stall) {
+    if (node.moved == Instant::never()) {
+        node.result.first_payload = now_ - node.started;
+    } else if (now_ - node.moved > node.result.stall) {
         node.result.stall = std::max(node.result.stall, now_ - std::max(node.moved, behind_since(node)));
     }
     node.moved = now_;
@@ -293,6 +295,8 @@ void SwarmSim::handle(std::size_t n, Action& action) {
     } else if (auto* cancel = std::get_if<CancelFetch>(&action)) {
         node.fetches.erase(cancel->request);
         say(n, index_of(cancel->from), wire::Cancel{cancel->request});
+    } else if (auto* discard = std::get_if<DiscardFetch>(&action)) {
+        node.discarded.insert(discard->request);
     } else if (auto* serve = std::get_if<ServeChunk>(&action)) {
         start_flow(n, *serve);
     } else if (auto* stop = std::get_if<CancelServe>(&action)) {
@@ -315,7 +319,7 @@ void SwarmSim::handle(std::size_t n, Action& action) {
         if (node.passes) pass_on(n);
     } else if (std::holds_alternative<NoRoom>(action)) {
         node.passes = true;
-        node.core->pass(now_, digest_, node.have, kPassingWindow, node.out);
+        node.core->pass(now_, digest_, node.have, pass_window(options_.chunk_bytes), node.out);
         pass_on(n);
     } else if (auto* lost = std::get_if<Unverify>(&action)) {
         for (const ChunkIndex i : lost->chunks) {
@@ -364,7 +368,7 @@ void SwarmSim::on_quantum(std::size_t to, const std::shared_ptr<Flow>& flow) {
     const auto it = node.fetches.find(flow->request);
     if (it == node.fetches.end()) return;
     ++flow->received;
-    note_payload(node);
+    if (!node.discarded.contains(flow->request)) note_payload(node);
     node.core->on_bytes(now_, id(flow->from), flow->request, flow->length / kQuanta);
     if (flow->received < kQuanta) return;
 

@@ -92,6 +92,7 @@ class SwarmSim {
         bool failed = false;
         Duration took{};
         Duration first_byte{};
+        Duration first_payload{};          // until a piece of any chunk came, which is no stall
         Duration stall{};                  // the longest from one piece to the next, while another had a chunk more
         std::uint64_t bytes = 0;           // of chunks, that crossed the downlink
         std::uint64_t prefix = 0;          // streamable

@@ -56,6 +56,7 @@ struct SwarmSim::Node : LocalBlobs {
     Instant downlink_free{};
     Instant processor_free{};
     std::map<RequestId, FetchChunk> fetches;
+    std::set<RequestId> discarded;  // their bytes end no stall
     std::set<NodeId> let_down_by;
     Outcome result;
 };

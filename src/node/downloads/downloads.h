@@ -209,7 +209,6 @@ class Downloads {
     void refuse(const transfer::ServeChunk& action);
 
     // downloads/passing.cc
-    [[nodiscard]] static ChunkIndex pass_window(const ChunkGrid& grid);
     void tidy(const Digest& digest, ChunkIndex chunk);
     [[nodiscard]] bool reserve(Stream& stream, std::uint64_t size);
     void pass_or_refuse(const Digest& digest, const Error& why);

@@ -5,13 +5,14 @@
 
 #include "base/log.h"
 #include "node/downloads/downloads.h"
+#include "transfer/pass_window.h"
 
 namespace fastreg::node {
 namespace {
 
-constexpr std::uint64_t kAheadBytes = 8ULL << 20U;
-constexpr ChunkIndex kAheadMin = 4;  // chunks: with fewer each waits for the one before
 constexpr Duration kFullFor = 10s;
+
+ChunkIndex pass_window(const ChunkGrid& grid) { return transfer::pass_window(grid.chunk_size()); }
 
 Error no_memory(std::uint64_t used) {
     return {Errc::busy, 0,
@@ -20,11 +21,6 @@ Error no_memory(std::uint64_t used) {
 }
 
 }  // namespace
-
-ChunkIndex Downloads::pass_window(const ChunkGrid& grid) {
-    const auto chunks = static_cast<ChunkIndex>(kAheadBytes / grid.chunk_size());
-    return std::max(kAheadMin, chunks);
-}
 
 bool Downloads::reserve(Stream& stream, std::uint64_t size) {
     const ChunkGrid grid(size);
