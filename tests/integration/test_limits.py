@@ -8,6 +8,7 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from harness import PATIENCE, Mesh, check, digest_of, equal, run_cases, until  # noqa: E402
+from test_endings import metric  # noqa: E402
 from upstream import Upstream  # noqa: E402
 
 MIB = 1 << 20
@@ -211,6 +212,22 @@ def test_a_limit_that_lets_nothing_arrive_is_refused():
         node.start("--upload-limit", "100", wait=False)
         equal(node.process.wait(10), 2, "the exit code")
         check("'100' is outside 1MiB to 1TiB" in node.log_text(), "says why")
+
+
+def test_a_holder_that_is_far_slower_than_the_other_is_called_slow():
+    """In `peers` and in the metrics, and the quick one is not."""
+    with Mesh(1, "--replicas", "1") as mesh:
+        layer = os.urandom(32 * MIB)
+        path = f"/v2/a/b/blobs/{mesh[1].push_blob('a/b', layer)}"
+        slow = mesh.add("--upload-limit", "1MiB")
+        mesh.settle()
+        equal(slow.get(path).status, 200, "a second copy")
+        puller = mesh.add("--download-limit", "16MiB")
+        mesh.settle()
+        check(puller.get(path).body == layer, "the bytes")
+        equal([peer["name"] for peer in puller.peers() if peer["slow"]], ["node2"], "who is called slow")
+        equal(metric(puller, "fastreg_peer_slow"), 1, "how many")
+        equal(metric(puller, "fastreg_peer_slow_id"), int(slow.status()["node_id"][:8], 16), "which")
 
 
 if __name__ == "__main__":
