@@ -5,6 +5,7 @@ upload and its download), no offloads: TBF counts real packets. Everything lives
 at the end, also when the run is interrupted.
 """
 import collections
+import concurrent.futures
 import hashlib
 import http.client
 import os
@@ -213,9 +214,11 @@ class Swarm:
     @staticmethod
     def copy_to(nodes, blobs):
         """Each of these nodes has them when this returns."""
-        for node, wanted in zip(nodes, wanted_by_all(nodes, blobs)):
+        def copy(node, wanted):
             for blob in wanted:
                 rig.pull(blob.url, blob.size, node.ns)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            list(pool.map(copy, nodes, wanted_by_all(nodes, blobs)))
 
     def many_blobs(self, url, count, size=4096):
         """Where `count` new small blobs are, pushed to the source."""
