@@ -47,7 +47,7 @@ struct Ordered : LoneNode {
         return reports;
     }
     Service service{core, {}};
-    Preheat preheat{core, service};
+    Preheat preheat{core, service, {4096, [] { return true; }}};
 };
 
 }  // namespace
