@@ -107,10 +107,16 @@ TEST_CASE("a node that keeps a question and never answers holds up a client for 
 TEST_CASE("beside a node that is late one more asks, and others only after as long again") {
     // All that waited asked after two seconds: thousands, of a registry that was slow already.
     Questioner node;
-    hear(node.core, kTag, false);
-    hear(node.core, kTag + " apart 1", false);
+    const auto others_ask_for = [&](Duration span) {
+        for (; span > 0ms; span -= 500ms) {  // the leases of who cannot be answered end soon
+            hear(node.core, kTag, false);
+            hear(node.core, kTag + " apart 1", false);
+            node.pass(500ms);
+        }
+    };
+    others_ask_for(500ms);
     node.ask(kTag);
-    node.pass(3500ms);
+    others_ask_for(3500ms);
     CHECK(node.outside == 0);
     SUBCASE("its late answer is taken") {
         hear(node.core, kTag, true, wire::Told::here, 60s);
@@ -119,7 +125,7 @@ TEST_CASE("beside a node that is late one more asks, and others only after as lo
         CHECK(node.outside == 0);
     }
     SUBCASE("neither answers") {
-        node.pass(1s);
+        others_ask_for(1s);
         CHECK(node.outside == 1);
     }
 }
