@@ -14,7 +14,7 @@ struct UnofferedRequest {
     bool urgent = false;            // a reader waits for the chunk
     bool stalled = false;           // the node that asks (urgency.h), and it has got no chunk for that yet
     std::size_t open_to_asker = 0;  // offers that the node that asks was not sent yet
-    bool asker_hoards = false;      // it has not confirmed half as many offers, of all blobs, as may be open
+    bool asker_hoards = false;      // its unconfirmed offers, of all blobs, are half of what may be open
 
     bool room = false;         // the source may open another offer
     bool all_offered = false;  // and has no chunk, of any blob, to make one of

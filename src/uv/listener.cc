@@ -21,7 +21,7 @@ namespace {
 constexpr Duration kPause = 100ms;
 /// One turn of the loop takes at most this many, so that open connections are served in between.
 constexpr int kAcceptBatch = 64;
-constexpr Duration kAskOwnerAgain = 2ms;
+constexpr Duration kMayAcceptAgain = 2ms;
 
 std::string hint(int os_errno, const Endpoint& address, const std::string& flag) {
     const std::string change = flag.empty() ? "choose another address" : "choose another with " + flag;
@@ -119,7 +119,7 @@ struct Listener::State final : PollHandler {
         const std::shared_ptr<bool> still = alive;
         const std::shared_ptr<OnAccepted> accepted = on_accepted;
         for (int i = 0; i < kAcceptBatch; ++i) {
-            if (may_accept && !may_accept()) return rest(kAskOwnerAgain);
+            if (may_accept && !may_accept()) return rest(kMayAcceptAgain);
             Fd connection(::accept4(fd.get(), nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC));
             if (!connection) {
                 if (errno == EINTR || errno == ECONNABORTED) continue;

@@ -13,7 +13,7 @@ using wire::Told;
 
 constexpr std::size_t kOpenMax = 4096;
 constexpr Duration kLookAgain = 100ms;  // while another node asks
-constexpr Duration kLookOfEach = 200us;  // member, if that is longer: all look at one owner
+constexpr Duration kPausePerMember = 200us;  // where that makes a longer pause: all look at one owner
 /// Before more nodes ask: the road of the other one to the registry may be worse, or it may be a liar.
 constexpr Duration kTrustOther = 2s;
 constexpr std::int64_t kRoundsToAll = 8;
@@ -88,7 +88,7 @@ void SharedQuestions::take_turn(const std::string& key,
 void SharedQuestions::wait_or_join(const std::string& key, Question& question, const std::function<void()>& outside) {
     const std::uint64_t number = question.number;
     const auto wait = [=, this] {
-        const Duration pause = std::clamp<Duration>(kLookOfEach * core_.member_count(), kLookAgain, kShortest / 2);
+        const Duration pause = std::clamp<Duration>(kPausePerMember * core_.member_count(), kLookAgain, kShortest / 2);
         core_.later(pause, [=, this] { take_turn(key, number, outside); });
     };
     const auto round = (core_.now() - question.since) / std::min(kTrustOther, deadline_ / 2);

@@ -75,7 +75,7 @@ class Preheat {
 
     static constexpr std::size_t kRunsMax = 16;
 
-    /// Both outlive it. Hears from the core what members say of it.
+    /// Core and service outlive it. Hears from the core what members say of it.
     Preheat(Core& core, Service& service, Links links);
     ~Preheat() { core_.set_on_pull_message(nullptr); }
     Preheat(const Preheat&) = delete;

@@ -33,7 +33,7 @@ class TcpTransport final : public DataTransport {
         std::size_t own_blocks = 192;
         std::shared_ptr<Pacer> sending;     // of the bytes of chunks that leave; may be none
         std::size_t links_max = 4096;       // inbound
-        std::size_t handshakes_max = 256;   // inbound and not yet through; the oldest makes room
+        std::size_t handshakes_max = 256;   // inbound and not yet through (transport/half_open.h)
         std::size_t requests_in_max = 64;   // open requests of one connection; more are told Busy
         Duration connect_timeout = 1500ms;  // one address; a first packet that is lost is repeated after 1 s
         Duration handshake_timeout = 2s;
