@@ -12,7 +12,7 @@ namespace {
 
 constexpr Duration kFullFor = 10s;
 
-ChunkIndex pass_window(const ChunkGrid& grid) { return transfer::pass_window(grid.chunk_size()); }
+ChunkIndex chunks_ahead(const ChunkGrid& grid) { return transfer::pass_window(grid.chunk_size()); }
 
 Error no_memory(std::uint64_t used) {
     return {Errc::busy, 0,
@@ -24,7 +24,7 @@ Error no_memory(std::uint64_t used) {
 
 bool Downloads::reserve(Stream& stream, std::uint64_t size) {
     const ChunkGrid grid(size);
-    const std::uint64_t window = pass_window(grid) * grid.chunk_size();
+    const std::uint64_t window = chunks_ahead(grid) * grid.chunk_size();
     const std::uint64_t part = stream.end - std::min(stream.end, stream.begin) + 2 * grid.chunk_size();
     const std::uint64_t wanted = std::min(window, part);
     if (wanted > parts_.options.pass_memory - std::min(parts_.options.pass_memory, pass_reserved_)) return false;
@@ -93,7 +93,7 @@ void Downloads::begin_passing(const Digest& digest, Download& download, const Er
         parts_.directory.on_gone(parts_.now(), digest, parts_.directory_out);
         parts_.store.park_partial(digest);  // its file may go when others need the room; it is open here
     }
-    parts_.transfer.pass(parts_.now(), digest, download.partial->map(), pass_window(download.partial->grid()),
+    parts_.transfer.pass(parts_.now(), digest, download.partial->map(), chunks_ahead(download.partial->grid()),
                          parts_.transfer_out);
 }
 
@@ -136,7 +136,7 @@ void Downloads::pass_from_outside(const Digest& digest) {
                          id,
                          {.offset = stream->second.taken,
                           .end = stream->second.end,
-                          .window = pass_window(download.partial->grid()),
+                          .window = chunks_ahead(download.partial->grid()),
                           .tell = [this, id](const auto& file, std::uint64_t ready, const auto& failed) {
                               on_passage(id, file, ready, failed);
                           }});
