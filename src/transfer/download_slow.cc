@@ -1,23 +1,18 @@
-// What a slow request leads to: stale, a second copy (second_copies.h, standstill.h), its chunk open to others.
+// What a slow request leads to: stale (lag.h), a second copy (second_copies.h, standstill.h), its chunk open to others.
 #include <algorithm>
 
 #include "transfer/download.h"
 #include "transfer/fetcher_choice.h"
 #include "transfer/first_source_choice.h"
+#include "transfer/lag.h"
 
 namespace fastreg::transfer {
-namespace {
-
-constexpr int kStaleAfter = 4;  // tau
-constexpr int kLagsFrom = 4;    // tau for a chunk
-
-}  // namespace
 
 void Download::mark_stale(Instant now) {
     if (!pacing_.measured()) return;
     for (Request& request : requests_.all()) {
         if (request.stale || !request.at_peer) continue;
-        if (now < request.sent + pacing_.tau() * kStaleAfter) continue;
+        if (now < request.sent + Lag::stale_after(pacing_.tau())) continue;
         request.stale = true;
         if (Neighbour* source = swarm_.find(request.from)) source->was_stale = true;
         Requests::uncount(context_, request);
@@ -27,11 +22,12 @@ void Download::mark_stale(Instant now) {
 bool Download::lags(const NodeId& node) const {
     const Peer* peer = context_.find_peer(node);
     if (peer == nullptr) return false;
-    if (peer->on_probation() || requests_.stale_at(node)) return true;
-    // Its service alone may be of a blob with larger chunks.
     const auto neighbour = swarm_.all().find(node);
-    const bool was_stale = neighbour != swarm_.all().end() && neighbour->second.was_stale;
-    return was_stale && peer->service() > pacing_.tau() * kLagsFrom;
+    const Lag lag{.on_probation = peer->on_probation(),
+                  .stale_now = requests_.stale_at(node),
+                  .was_stale = neighbour != swarm_.all().end() && neighbour->second.was_stale,
+                  .service = peer->service()};
+    return lag.lags(pacing_.tau());
 }
 
 bool Download::is_held_up(ChunkIndex chunk) const {

@@ -5,6 +5,7 @@
 #include "base/mutant.h"
 #include "transfer/download.h"
 #include "transfer/download_times.h"
+#include "transfer/lag.h"
 #include "transfer/urgency.h"
 
 namespace fastreg::transfer {
@@ -99,8 +100,8 @@ void Download::plan_wake(Instant now) {
         if (has_fetcher) at(context_.standstill.due_at_fetcher(context_.silent_after(), request.sent));
         at(standstill_due(request, CopyFrom::offering_source));
         if (is_in_doubt(request)) at(standstill_due(request, CopyFrom::neighbour));
-        if (!request.stale) at(request.sent + pacing_.tau() * 4);
-        if (picker_.open_count() == 0) at(request.sent + pacing_.tau() * 2);
+        if (!request.stale) at(request.sent + Lag::stale_after(pacing_.tau()));
+        if (picker_.open_count() == 0) at(request.sent + pacing_.tau() * SecondCopies::kEndgameAfter);
     }
     for (const ChunkIndex head : heads()) {
         for (const Request& request : requests_.all()) {

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "base/hash.h"
+#include "transfer/beyond_share.h"
 #include "transfer/download.h"
 
 namespace fastreg::transfer {
@@ -119,22 +120,21 @@ void Download::note_late_chunks(Instant now) {
     }
 }
 
-/// Where chunks cross quickly the link has room for one that crosses twice.
 Instant Download::beyond_share_from() const {
     if (behind_gateways_ || zone_share_.fraction() == 1 || !pacing_.measured()) return Instant::never();
-    Duration quickest = Duration::max();
+    BeyondShare rule{.gateway = gateway_,
+                     .silent_after = context_.silent_after(),
+                     .silent_after_least = context_.options.silent_after};
     for (const auto& [node, neighbour] : swarm_.all()) {
         const Peer* peer = neighbour.far ? context_.find_peer(node) : nullptr;
-        if (peer != nullptr && peer->service().count() > 0) quickest = std::min(quickest, peer->service());
+        if (peer == nullptr || peer->service().count() == 0) continue;
+        rule.quickest = std::min(rule.quickest.value_or(Duration::max()), peer->service());
     }
-    const Duration silent = context_.silent_after();
-    // Where all nodes have a share they are many, and all stand when the link is full.
-    if (!gateway_ && quickest == Duration::max()) return Instant::never();
-    if (!gateway_ && quickest > context_.options.silent_after) return context_.standstill.from(quickest * 4);
-    return context_.standstill.from(std::clamp(quickest, silent / 8, silent / 2) * 2);
+    const auto after = rule.after();
+    return after ? context_.standstill.from(*after) : Instant::never();
 }
 
-/// Its whole zone may wait for the share of one that is gone. Each asks for one chunk at a time, drawn by lot.
+/// Each node asks for one chunk at a time, drawn by lot.
 bool Download::ask_beyond_share(Instant now, const std::vector<Choice>& peers, Outbox& out) {
     if (now < beyond_share_from() || asked_abroad() > 0) return false;
     for (const Choice& choice : peers) {

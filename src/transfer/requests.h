@@ -26,7 +26,7 @@ struct Request {
     bool offered = false;    // by the first source: it is the only one that gives it now
     bool doubtful = false;   // when it was sent (Peer::doubtful)
     bool stalled = false;    // see wire::GetChunk
-    bool stale = false;      // older than 4 tau
+    bool stale = false;      // see lag.h
     bool abandoned = false;  // its peer fell silent; the chunk is open again
 };
 

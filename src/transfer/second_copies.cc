@@ -7,9 +7,8 @@ namespace {
 
 using Situation = SecondCopies::Situation;
 
-constexpr int kEndgameAfter = 2;  // tau
-constexpr int kHedgeAfter = 3;    // p90 of the peer
-constexpr int kStuckAfter = 8;    // tau
+constexpr int kHedgeAfter = 3;  // p90 of the peer
+constexpr int kStuckAfter = 8;  // tau
 constexpr Duration kStuckMin = 500ms;
 
 bool all_older(const Situation& at, ChunkIndex chunk, Duration age) {

@@ -34,6 +34,8 @@ class SecondCopies {
     void on_endgame(std::uint64_t bytes) { endgame_bytes_ += bytes; }
     void on_hedge(std::uint64_t bytes) { hedge_bytes_ += bytes; }
 
+    static constexpr int kEndgameAfter = 2;  // tau
+
   private:
     std::uint64_t endgame_bytes_ = 0;
     std::uint64_t hedge_bytes_ = 0;

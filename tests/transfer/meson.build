@@ -1,6 +1,7 @@
 test('transfer', executable(
   'transfer_test',
   'ask_order_test.cc',
+  'beyond_share_test.cc',
   'blame_test.cc',
   'blob_turns_test.cc',
   'chain_change_test.cc',
@@ -17,6 +18,7 @@ test('transfer', executable(
   'hints_test.cc',
   'jam_test.cc',
   'keepers_test.cc',
+  'lag_test.cc',
   'limit_share_test.cc',
   'many_blobs_test.cc',
   'near_first_test.cc',
