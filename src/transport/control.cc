@@ -1,5 +1,7 @@
 #include "transport/control.h"
 
+#include <malloc.h>
+
 #include <algorithm>
 #include <iterator>
 #include <map>
@@ -22,6 +24,8 @@ constexpr Duration kTick = 1s;
 constexpr std::size_t kDialsMax = 512;
 /// Of those: a holder of many blobs dials thousands of owners at once, and no probe may fail for that.
 constexpr std::size_t kDialsOfGossip = 64;
+/// Of those: hosts that have vanished keep them for all that time.
+constexpr std::size_t kDialsInLine = 128;
 /// Of the links that a new key makes old, closed in one tick: a mesh shall not dial all its links anew at once.
 constexpr std::size_t kRemadeAtOnce = 4;
 /// A retired link whose peer does not hang up.
@@ -30,6 +34,9 @@ constexpr Duration kRetiredMax = 5s;
 constexpr Duration kOldKeyMax = 30s;
 /// Inbound, of one peer and purpose. One is in use; others are what a peer left without hanging up.
 constexpr std::size_t kInboundOfPeerMax = 4;
+constexpr std::size_t kCrowd = 256;  // inbound links
+
+bool is_retired(const ControlLink* link) { return link->retired().has_value(); }
 
 SendFailure failure_of(const GreetError& error) {
     if (!error.refused) return SendFailure::unreachable;
@@ -77,7 +84,7 @@ struct ControlMesh::Impl final : ControlLinkOwner {
                .purposes = {wire::Purpose::gossip, wire::Purpose::directory},
                .handshakes_max = options.handshakes_max,
                .handshake_timeout = options.handshake_timeout},
-              [this] { return inbound.size() < options.links_max; },
+              [this] { return finds_room_inbound(); },
               [this](Greeted greeted) { add_link(std::move(greeted), {}); }),
           tick(loop, [this] { on_tick(); }),
           alive(std::make_shared<bool>(true)) {
@@ -128,6 +135,13 @@ struct ControlMesh::Impl final : ControlLinkOwner {
         return uv::is_numeric(address) || loop.now() < link->since() + options.name_holds ? link : nullptr;
     }
 
+    [[nodiscard]] Dial::Setup dial_for(const wire::Frame& frame, const Endpoint& address, wire::Purpose purpose) const {
+        const auto type = static_cast<wire::FrameType>(frame.type);
+        const bool to_owner = type >= wire::FrameType::directory_first && type <= wire::FrameType::repo_last;
+        const Duration more = to_owner && dials.size() <= kDialsInLine ? time_in_line : Duration{};
+        return {address, purpose, options.connect_timeout + more, options.handshake_timeout + more};
+    }
+
     void send(NodeId to, const Endpoint& address, wire::Purpose purpose, wire::Frame frame) {
         ControlLink* link = to.known() ? find(to, purpose) : find_dialled(address, purpose);
         if (link != nullptr) return link->push(std::move(frame));
@@ -143,8 +157,7 @@ struct ControlMesh::Impl final : ControlLinkOwner {
             }
             found = dials.try_emplace(key).first;
             found->second.dial = std::make_unique<Dial>(
-                loop, options.identity,
-                Dial::Setup{address, purpose, options.connect_timeout, options.handshake_timeout},
+                loop, options.identity, dial_for(frame, address, purpose),
                 [this, key](auto outcome) { on_dialled(key, std::move(outcome)); });
         }
         Dialling& dialling = found->second;
@@ -211,6 +224,7 @@ struct ControlMesh::Impl final : ControlLinkOwner {
         if (dialled.empty()) {
             make_room_inbound();
             inbound.insert(link);
+            inbound_most = std::max(inbound_most, inbound.size());
             limit_inbound(links[side]);
         } else {
             // By a name that was resolved anew, and led to the same member.
@@ -296,6 +310,7 @@ struct ControlMesh::Impl final : ControlLinkOwner {
         }
         for (ControlLink* link : stale) link->close(wire::CloseCode::going_away, "idle");
         remake_outdated();
+        give_back_memory_of_a_crowd();
     }
 
     /// What set_keys() promises.
@@ -367,6 +382,22 @@ struct ControlMesh::Impl final : ControlLinkOwner {
         retire_oldest(inbound, options.links_max - 2 * eighth);
     }
 
+    /// A crowd comes faster than the peers of retired links hang up.
+    bool finds_room_inbound() {
+        if (inbound.size() < options.links_max) return true;
+        std::vector<ControlLink*> retired;
+        std::ranges::copy_if(inbound, std::back_inserter(retired), is_retired);
+        for (ControlLink* link : retired) link->close(wire::CloseCode::going_away, "retired");
+        return inbound.size() < options.links_max;
+    }
+
+    /// A sealed link takes 20 KiB, in pieces that the allocator would keep for ever.
+    void give_back_memory_of_a_crowd() {
+        if (inbound_most < kCrowd || inbound.size() > inbound_most / 2) return;
+        inbound_most = inbound.size();
+        later([] { ::malloc_trim(0); });  // behind the burial of those that were closed just now
+    }
+
     uv::Loop& loop;
     Options options;
     ControlHandler* handler;
@@ -378,6 +409,8 @@ struct ControlMesh::Impl final : ControlLinkOwner {
     std::set<ControlLink*> inbound;  // of `links`, until they are closed
     std::set<ControlLink*> outbound;
     std::ptrdiff_t until_next_retiring = 0;  // inbound links
+    std::size_t inbound_most = 0;            // since memory was last given back
+    Duration time_in_line{};
     std::uint64_t tampered = 0;
     RareLine tampered_line;
     RefusalLog refusals;
@@ -409,6 +442,8 @@ void ControlMesh::send(NodeId to, const Endpoint& address, wire::Purpose purpose
 void ControlMesh::keep(std::vector<NodeId> nodes) {
     impl_->kept = std::set<NodeId>(nodes.begin(), nodes.end());
 }
+
+void ControlMesh::set_time_in_line(Duration span) { impl_->time_in_line = span; }
 
 void ControlMesh::close_older_boots(NodeId peer, BootEpoch epoch) {
     for (const auto purpose : {wire::Purpose::gossip, wire::Purpose::directory}) {
@@ -457,7 +492,7 @@ ControlMesh::Counts ControlMesh::counts() const {
 }
 
 bool ControlMesh::has_dials_to_spare() const {
-    const auto retired = std::ranges::count_if(impl_->outbound, [](auto* link) { return link->retired().has_value(); });
+    const auto retired = std::ranges::count_if(impl_->outbound, is_retired);
     return impl_->dials.size() + static_cast<std::size_t>(retired) < std::min(kDialsMax, impl_->options.links_max) / 2;
 }
 

@@ -93,6 +93,10 @@ class ControlMesh {
     /// These nodes' links are not closed for being idle. Replaces the earlier list; dials nobody.
     void keep(std::vector<NodeId> nodes);
 
+    /// A dial for a frame to an owner (directory, rows) gets so much longer to connect, and for its handshake, while
+    /// few dials are open. See base/owners.h.
+    void set_time_in_line(Duration span);
+
     /// Closes all links to `peer`.
     void drop(NodeId peer, const std::string& why);
     /// Closes the links that `peer` made or accepted in a boot before `epoch`.

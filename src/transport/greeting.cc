@@ -40,7 +40,9 @@ bool GreetError::foreign() const {
 }
 
 Greeting::Greeting(uv::Loop& loop, Setup setup, OnDone on_done)
-    : setup_(std::move(setup)),
+    : loop_(loop),
+      spoke_at_(loop.now()),
+      setup_(std::move(setup)),
       on_done_(std::move(on_done)),
       handshake_(setup_.role, setup_.mine, setup_.key, setup_.remote.str(), setup_.terms),
       deadline_(loop, [this] { on_timeout(); }),
@@ -244,9 +246,9 @@ void Greeting::end(GreetError error) {
     done(tl::unexpected(std::move(error)));
 }
 
-bool Greeting::peer_said_hello() const {
+bool Greeting::has_unread() const {
     std::byte first{};
-    return handshake_.heard().node_id.known() || ::recv(setup_.fd.get(), &first, 1, MSG_PEEK | MSG_DONTWAIT) > 0;
+    return ::recv(setup_.fd.get(), &first, 1, MSG_PEEK | MSG_DONTWAIT) > 0;
 }
 
 void Greeting::give_up(wire::CloseCode code, const std::string& why) {
@@ -265,6 +267,7 @@ bool Greeting::say(const wire::Frame& frame) {
         if (!seal_->write(bytes)) return false;
         bytes = seal_->take_output();
     }
+    spoke_at_ = loop_.now();
     const ssize_t sent =
         ::send(setup_.fd.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
     return sent == static_cast<ssize_t>(bytes.size());
@@ -272,6 +275,7 @@ bool Greeting::say(const wire::Frame& frame) {
 
 bool Greeting::send_all(ByteView bytes) {
     if (bytes.empty()) return true;
+    spoke_at_ = loop_.now();
     const ssize_t sent = ::send(setup_.fd.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
     if (sent == static_cast<ssize_t>(bytes.size())) return true;
     broke(sent < 0 ? errno : EAGAIN);

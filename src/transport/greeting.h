@@ -65,8 +65,11 @@ class Greeting final : public uv::PollHandler {
     void on_writable() override;
     void on_poll_error(int os_errno) override;
 
-    /// Or has said something that this loop was too busy to read yet.
-    [[nodiscard]] bool peer_said_hello() const;
+    [[nodiscard]] bool peer_said_hello() const { return handshake_.heard().node_id.known(); }
+    /// When this side began, or last said something: from then on it is the peer's turn.
+    [[nodiscard]] Instant spoke_at() const { return spoke_at_; }
+    /// The peer has said something that this loop was too busy to read yet. A system call.
+    [[nodiscard]] bool has_unread() const;
     /// Says why and ends without on_done; for a responder that makes room.
     void give_up(wire::CloseCode code, const std::string& why);
 
@@ -90,6 +93,8 @@ class Greeting final : public uv::PollHandler {
     void broke(int os_errno);
     void end(GreetError error);
 
+    uv::Loop& loop_;
+    Instant spoke_at_;
     Setup setup_;
     OnDone on_done_;
     wire::Handshake handshake_;

@@ -10,16 +10,14 @@
 namespace fastreg::transport {
 
 struct HalfOpen {
-    Duration age{};
+    Duration awaited{};  // its next word; not its age, most of which is a busy node's own doing
     bool said_hello = false;
     std::size_t of_its_host = 1;  // half-open ones, with this
     bool loopback = false;        // many nodes may be behind that address
 
+    [[nodiscard]] bool is_one_of_many() const { return of_its_host > kOfOneHost && !loopback; }
     /// `timeout`: of a whole handshake.
-    [[nodiscard]] bool yields(Duration timeout) const {
-        if (of_its_host > kOfOneHost && !loopback) return true;
-        return age >= (said_hello ? timeout / 4 : kHelloWithin);
-    }
+    [[nodiscard]] bool is_late(Duration timeout) const { return awaited >= (said_hello ? timeout / 4 : kHelloWithin); }
 
     static constexpr std::size_t kOfOneHost = 8;
     static constexpr Duration kHelloWithin = 100ms;  // it takes no round trip

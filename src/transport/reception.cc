@@ -7,6 +7,12 @@
 #include "uv/socket.h"
 
 namespace fastreg::transport {
+namespace {
+
+/// Who finds no place in it comes again after 1, 3 and 7 s. The kernel cuts it to net.core.somaxconn.
+constexpr int kCrowdBacklog = 16'384;
+
+}  // namespace
 
 Reception::Reception(uv::Loop& loop, Options options, std::function<bool()> has_room,
                      std::function<void(Greeted)> on_greeted)
@@ -17,7 +23,9 @@ Reception::Reception(uv::Loop& loop, Options options, std::function<bool()> has_
 
 Result<Endpoint> Reception::listen() {
     const uv::Listener::Options how{
-        .flag = options_.flag, .may_accept = [this] { return !crowded() || first_to_yield() != half_open_.end(); }};
+        .backlog = kCrowdBacklog,
+        .flag = options_.flag,
+        .may_accept = [this] { return !crowded() || first_to_yield() != half_open_.end(); }};
     FR_TRY_ASSIGN(listener_, uv::Listener::tcp(loop_, options_.listen, how,
                                                [this](uv::Fd fd, Endpoint peer) {
                                                    on_accepted(std::move(fd), std::move(peer));
@@ -28,12 +36,11 @@ Result<Endpoint> Reception::listen() {
 Reception::Visitors::iterator Reception::first_to_yield() {
     if (flood_.flooded(loop_.now())) return half_open_.begin();
     return std::ranges::find_if(half_open_, [&, now = loop_.now()](const Visitor& visitor) {
-        HalfOpen one{.age = now - visitor.since,
-                     .of_its_host = of_host_.at(visitor.host),
-                     .loopback = visitor.loopback};
-        // That may take a system call.
-        one.said_hello = one.age >= HalfOpen::kHelloWithin && visitor.greeting->peer_said_hello();
-        return one.yields(options_.handshake_timeout);
+        const HalfOpen one{.awaited = now - visitor.greeting->spoke_at(),
+                           .said_hello = visitor.greeting->peer_said_hello(),
+                           .of_its_host = of_host_.at(visitor.host),
+                           .loopback = visitor.loopback};
+        return one.is_one_of_many() || (one.is_late(options_.handshake_timeout) && !visitor.greeting->has_unread());
     });
 }
 
@@ -54,7 +61,7 @@ void Reception::on_accepted(uv::Fd fd, Endpoint peer) {
         flood_.on_in_vain(loop_.now());
     }
     const std::string remote = peer.host;
-    const auto at = half_open_.insert(half_open_.end(), Visitor{remote, uv::is_loopback(peer), loop_.now(), {}});
+    const auto at = half_open_.insert(half_open_.end(), Visitor{remote, uv::is_loopback(peer), {}});
     ++of_host_[remote];
     at->greeting = std::make_unique<Greeting>(
         loop_,

@@ -45,7 +45,6 @@ class Reception {
     struct Visitor {
         std::string host;
         bool loopback = false;
-        Instant since;
         std::unique_ptr<Greeting> greeting;
     };
     using Visitors = std::list<Visitor>;
