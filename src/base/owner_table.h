@@ -34,11 +34,11 @@ class OwnerTable {
     [[nodiscard]] const std::set<NodeId>& candidates() const { return candidates_; }
     [[nodiscard]] bool reachable(const NodeId& node) const { return owners_.reachable(node); }
     [[nodiscard]] const Member* find(const NodeId& node) const { return owners_.find(node); }
-    /// How long a sound owner may take, where `usual` is enough for one that few ask: in a fan-out all members turn to
-    /// it at once, each with a handshake (docs/decisions/0057). `owners`: that are waited for one after the other.
-    [[nodiscard]] Duration in_a_crowd(Duration usual, unsigned owners = 1) const {
-        return std::max<Duration>(usual, kOfEachMember * candidates_.size() * owners);
+    /// Until the next owner is asked too, where `usual` is enough for one that few ask (docs/decisions/0057).
+    [[nodiscard]] Duration in_a_crowd(Duration usual) const {
+        return std::max<Duration>(usual, kOfEachMember * candidates_.size());
     }
+    [[nodiscard]] Duration time_in_line() const { return fastreg::time_in_line(candidates_.size()); }
     /// "1a2b3c4d (worker-7, dead)", for the sentence that says who is missing.
     [[nodiscard]] std::string describe(const NodeId& node) const;
 

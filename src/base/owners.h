@@ -26,6 +26,13 @@ using ShardId = std::uint16_t;
 
 [[nodiscard]] std::uint64_t owner_weight(ShardId shard, const NodeId& node);
 
+/// How long a question may stand in line at an owner: in a fan-out all `members` turn to it at once, each with a
+/// handshake of about 1 ms (bench/crowd). Every wait that gives up on owners is longer by this (docs/decisions/0058).
+[[nodiscard]] constexpr Duration time_in_line(std::size_t members) {
+    constexpr std::size_t kWithinUsualWaits = 500;
+    return members <= kWithinUsualWaits ? 0ms : 2ms * static_cast<std::int64_t>(members - kWithinUsualWaits);
+}
+
 class Owners {
   public:
     /// Returns true when the set of candidates changed.

@@ -17,6 +17,7 @@ void Asker::look_up(Instant now, LookupId id, const Digest& digest, Intent inten
     q.id = id;
     q.digest = digest;
     q.intent = intent;
+    q.in_line_until = now + mesh_.table.time_in_line();
     for (const auto& owner : mesh_.table.of(shard)) {
         if (owner == mesh_.self) continue;
         (mesh_.table.reachable(owner) ? q.to_ask : q.silent).push_back(owner);
@@ -88,7 +89,9 @@ void Asker::on_deadline(Instant now, Outbox& out) {
         const auto here = it++;
         Question& q = here->second;
         if (q.next_at > now) continue;
-        if (q.to_ask.empty()) {  // the last one had its time as well
+        if (q.to_ask.empty() && q.answers == 0 && now < q.in_line_until) {
+            q.next_at = q.in_line_until;
+        } else if (q.to_ask.empty()) {  // the last one had its time as well
             q.silent.insert(q.silent.end(), q.waiting.begin(), q.waiting.end());
             finish(here, out);
         } else {

@@ -31,6 +31,7 @@ class Asker {
         std::vector<NodeId> waiting;  // asked, no answer yet
         std::vector<NodeId> silent;   // failed or too late
         Instant next_at = Instant::never();
+        Instant in_line_until{};      // at an owner, perhaps
         bool authoritative = false;
         std::size_t answers = 0;
         std::optional<std::uint64_t> size;

@@ -7,6 +7,7 @@ namespace fastreg::directory {
 void Leases::ask(Instant now, LookupId id, wire::LeaseAsk ask, Outbox& out) {
     ask.request = mesh_.new_request();
     Question question{id, ask, mesh_.table.of(shard_of(ask.subject)), {}, Instant::never()};
+    question.in_line_until = now + mesh_.table.time_in_line();
     std::erase_if(question.to_ask,
                   [&](const NodeId& owner) { return owner != mesh_.self && !mesh_.table.reachable(owner); });
     const auto at = open_.emplace(ask.request, std::move(question)).first;
@@ -15,11 +16,16 @@ void Leases::ask(Instant now, LookupId id, wire::LeaseAsk ask, Outbox& out) {
 
 bool Leases::ask_next(Instant now, Question& question, Outbox& out) {
     const bool nobody = question.to_ask.empty();
+    if (nobody && !question.pending.empty() && now < question.in_line_until) {
+        question.next_at = question.in_line_until;
+        return false;
+    }
     if (nobody || question.to_ask.front() == mesh_.self) {
         out.emplace_back(said(question, nobody ? answer_alone(question.ask) : answer(now, mesh_.self, question.ask)));
         return true;
     }
     question.asked.push_back(question.to_ask.front());
+    question.pending.push_back(question.to_ask.front());
     question.to_ask.erase(question.to_ask.begin());
     question.next_at = now + mesh_.table.in_a_crowd(mesh_.options.owner_timeout);
     out.emplace_back(Send{question.asked.back(), question.ask});
@@ -97,7 +103,8 @@ void Leases::on_unreachable(Instant now, const NodeId& node, Outbox& out) {
     for (auto it = open_.begin(); it != open_.end();) {
         Question& question = it->second;
         std::erase(question.to_ask, node);
-        const bool over = question.asked.back() == node && ask_next(now, question, out);
+        std::erase(question.pending, node);
+        const bool over = (question.asked.back() == node || question.pending.empty()) && ask_next(now, question, out);
         it = over ? open_.erase(it) : std::next(it);
     }
 }

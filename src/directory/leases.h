@@ -38,6 +38,8 @@ class Leases {
         std::vector<NodeId> asked;   // the last one is waited for; a late answer of another is as good
         Instant next_at = Instant::never();
         bool by_deputy = false;
+        std::vector<NodeId> pending{};  // of those asked: the link to them has not failed
+        Instant in_line_until{};        // at one of these, perhaps
     };
 
     /// As an owner.

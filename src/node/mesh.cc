@@ -225,6 +225,10 @@ void Mesh::keep_links(std::vector<NodeId> members) {
     control_->keep(std::move(members));
 }
 
+void Mesh::set_time_in_line(Duration span) {
+    if (control_) control_->set_time_in_line(span);
+}
+
 void Mesh::close_older_boots(NodeId peer, BootEpoch epoch) {
     if (control_) control_->close_older_boots(peer, epoch);
     if (tcp_) tcp_->close_older_boots(peer, epoch);  // the link by RDMA ends with the one by TCP

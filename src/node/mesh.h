@@ -102,6 +102,7 @@ class Mesh final : public Net, private transport::ControlHandler, private transp
     void set_deadline(Instant at) override;
     void send_control(NodeId to, const Endpoint& address, wire::Purpose purpose, wire::Frame frame) override;
     void keep_links(std::vector<NodeId> members) override;
+    void set_time_in_line(Duration span) override;
     void close_older_boots(NodeId peer, BootEpoch epoch) override;
     void send_data(NodeId to, const Endpoint& address, wire::TransferMessage message) override;
     void fetch(Fetch order) override;

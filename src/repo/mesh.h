@@ -41,8 +41,8 @@ struct Mesh {
 
     /// Those of `options`, or longer in a large mesh.
     [[nodiscard]] Duration hedge_delay() const { return table.in_a_crowd(options.hedge_delay); }
-    [[nodiscard]] Duration read_timeout() const { return table.in_a_crowd(options.read_timeout, kOwnersPerShard); }
-    [[nodiscard]] Duration write_timeout() const { return table.in_a_crowd(options.write_timeout, kOwnersPerShard); }
+    [[nodiscard]] Duration read_timeout() const { return options.read_timeout + table.time_in_line(); }
+    [[nodiscard]] Duration write_timeout() const { return options.write_timeout + table.time_in_line(); }
 
     /// Owners that must answer a read.
     [[nodiscard]] std::size_t voices_of_read(std::size_t owners) const {

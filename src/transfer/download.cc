@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/owners.h"
 #include "transfer/download.h"
 
 namespace fastreg::transfer {
@@ -12,6 +13,7 @@ Download::Download(Instant now, const Digest& digest, Context& context)
       alive_at_(now), alive_checked_(now), lookup_wait_(context.options.lookup_first) {}
 
 void Download::start(Instant now, Outbox& out) {
+    in_line_until_ = now + time_in_line(context_.zones.size() + 1);
     look_up(now, out);
     plan_wake(now);
 }

@@ -48,7 +48,7 @@ class Download {
     void on_holder(const Holder& holder);
     /// Named by a neighbour.
     void on_others(const std::vector<NodeId>& nodes);
-    void on_lookup_failed(Instant now);
+    void on_lookup_ended(Instant now);
     void try_again(Instant now, Outbox& out);
     void on_first_hand(Instant now, ChunkIndex chunk, Bytes end_link, Outbox& out);
     void start_anew_alone(Outbox& out);
@@ -427,6 +427,7 @@ class Download {
     bool source_in_sight_ = false;  // at that check
     Instant tried_again_{};  // for a client that came while there was no source
     Instant not_given_up_before_{};  // while a whole copy that is in demand is waited for, or the end of a jam
+    Instant in_line_until_{};        // the first look-up may be, unless it has ended
     Instant wake_ = Instant::never();
     Instant next_lookup_ = Instant::never();
     Duration lookup_wait_;

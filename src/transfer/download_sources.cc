@@ -28,8 +28,7 @@ void Download::look_up(Instant now, Outbox& out) {
 void Download::on_holders(Instant now, std::optional<std::uint64_t> size,
                           const std::vector<Holder>& holders, Outbox& out) {
     if (over_) return;
-    next_lookup_ = now + lookup_wait_;
-    lookup_wait_ = std::min(lookup_wait_ * 2, context_.options.lookup_max);
+    on_lookup_ended(now);
     for (const Holder& holder : holders) on_holder(holder);
     take_place_in_zone(holders);
     if (size && !size_) {
@@ -48,7 +47,8 @@ void Download::on_others(const std::vector<NodeId>& nodes) {
     }
 }
 
-void Download::on_lookup_failed(Instant now) {
+void Download::on_lookup_ended(Instant now) {
+    in_line_until_ = {};
     next_lookup_ = now + lookup_wait_;
     lookup_wait_ = std::min(lookup_wait_ * 2, context_.options.lookup_max);
 }

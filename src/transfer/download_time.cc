@@ -18,6 +18,7 @@ constexpr Duration kPoll = 100ms;  // nothing of a running download waits longer
 
 void Download::tick(Instant now, Outbox& out) {
     if (over_) return;
+    if (now < in_line_until_) alive_at_ = now;
     if (now >= haves_due()) flush_haves(out);
     if (now >= next_lookup_) {
         if (few_sources() || is_long_from_whole_copies(now)) {

@@ -117,7 +117,7 @@ void Transfer::on_wanted_again(Instant now, const Digest& digest, Outbox& out) {
 void Transfer::on_lookup_failed(Instant now, const Digest& digest, Outbox& out) {
     Download* download = impl_->find(digest);
     if (download == nullptr) return;
-    download->on_lookup_failed(now);
+    download->on_lookup_ended(now);
     impl_->settle(now, *download, out);
 }
 

@@ -42,17 +42,30 @@ TEST_CASE("of 2,600 members none fetches by itself because the owners are two se
         CHECK(node.first<LeaseSaid>()->fetcher == node_id(7));
     }
     SUBCASE("none answers at all") {
-        node.wait(2s);
+        node.wait(2200ms);
         REQUIRE(node.first<LeaseSaid>() != nullptr);
         CHECK(node.first<LeaseSaid>()->granted);
     }
+}
+
+TEST_CASE("who stands in line at the first owner stays there when the others are down") {
+    OneOfMany node(2600);
+    const std::vector<NodeId> owners = node.core.owners(blob(1));
+    node.core.ask_lease(node.now, 1, blob(1), {}, node.out);
+    node.wait(1100ms);
+    node.core.on_unreachable(node.now, owners[1], node.out);
+    node.core.on_unreachable(node.now, owners[2], node.out);
+    node.wait(2s);
+    CHECK(node.first<LeaseSaid>() == nullptr);
+    node.core.on_unreachable(node.now, owners[0], node.out);
+    CHECK(node.first<LeaseSaid>() != nullptr);
 }
 
 TEST_CASE("a look-up is given up later in a large mesh alone") {
     for (const std::uint64_t members : {500U, 2600U}) {
         OneOfMany node(members);
         node.core.look_up(node.now, 1, blob(1), Intent::download, node.out);
-        node.wait(members == 500 ? 590ms : 3s);
+        node.wait(members == 500 ? 590ms : 4100ms);
         CHECK(node.first<LookupFailed>() == nullptr);
         node.wait(200ms);
         CHECK(node.first<LookupFailed>() != nullptr);

@@ -100,6 +100,7 @@ struct SilentNet : Net {
         sent.emplace_back(to, std::move(frame));
     }
     void keep_links(std::vector<NodeId>) override {}
+    void set_time_in_line(Duration span) override { time_in_line = span; }
     void send_data(NodeId to, const Endpoint&, wire::TransferMessage) override { data_to.push_back(to); }
     void fetch(Fetch one) override { fetches.push_back(one.request); }
     void cancel_fetch(NodeId, RequestId) override {}
@@ -111,6 +112,7 @@ struct SilentNet : Net {
 
     Instant time{1'000'000'000};
     Instant deadline = Instant::never();
+    Duration time_in_line{};
     std::vector<Digest> forgotten;
     std::vector<Endpoint> sent_to;
     std::vector<NodeId> data_to;
@@ -130,6 +132,7 @@ inline CoreOptions core_options(const std::string& name) {
 inline NodeId peer(unsigned n) {
     NodeId id;
     id.bytes[0] = static_cast<std::byte>(n);
+    id.bytes[1] = static_cast<std::byte>(n >> 8U);
     return id;
 }
 

@@ -17,6 +17,7 @@ struct Store : LocalBlobs {
 inline NodeId node(unsigned n) {
     NodeId id;
     id.bytes[0] = static_cast<std::byte>(n);
+    id.bytes[1] = static_cast<std::byte>(n >> 8U);
     return id;
 }
 

@@ -149,6 +149,23 @@ TEST_CASE("a blob of one chunk whose only holder is gone is given up like any ot
     CHECK(rig.all<Failed>()[0].error.code == Errc::unavailable);
 }
 
+TEST_CASE("among 10,000 members the time in line at an owner is no time without a source") {
+    // All guessed the same holders after five seconds, and gave up after ten.
+    CoreRig rig;
+    for (unsigned n = 1; n <= 10'000; ++n) {
+        rig.core.on_member(rig.now, {.id = node(n), .state = MemberState::alive}, rig.out);
+    }
+    rig.start();
+    rig.wait(15s);
+    CHECK(std::ranges::none_of(rig.all<LookUp>(), &LookUp::in_vain));
+    SUBCASE("nobody has it") { rig.core.on_holders(rig.now, rig.digest, {}, {}, rig.out); }
+    SUBCASE("no answer comes") { rig.wait(4s); }
+    rig.wait(9s);
+    CHECK(rig.all<Failed>().empty());
+    rig.wait(2s);
+    CHECK(rig.all<Failed>().size() == 1);
+}
+
 TEST_CASE("a blob of one chunk comes from a holder that was out of reach for a moment") {
     CoreRig rig(1);
     rig.start(false);

@@ -100,6 +100,7 @@ class Core final : private transfer::LocalBlobs {
     [[nodiscard]] store::Store& store() { return parts_.store; }
     [[nodiscard]] const gossip::Gossip& gossip() const { return parts_.gossip; }
     [[nodiscard]] std::size_t member_count() const { return parts_.owners.size(); }
+    [[nodiscard]] Duration time_in_line() const { return fastreg::time_in_line(member_count()); }
     [[nodiscard]] const transfer::Transfer& transfer() const { return parts_.transfer; }
     [[nodiscard]] const directory::Directory& directory() const { return parts_.directory; }
     [[nodiscard]] const repo::Repo& repo() const { return parts_.repo; }

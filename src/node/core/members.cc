@@ -272,6 +272,7 @@ void Core::member_changed(const Member& member, bool replaced) {
         downloads_.first_hand().on_started_anew(member.id);
     }
     parts_.owners.on_member(now, member);
+    parts_.net.set_time_in_line(time_in_line());
     parts_.directory.on_member(now, member, parts_.directory_out);
     parts_.repo.on_member(now, member, parts_.repo_out);
     if (member.id == parts_.self) return;

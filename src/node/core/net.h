@@ -57,6 +57,8 @@ class Net {
     virtual void send_control(NodeId to, const Endpoint& address, wire::Purpose purpose,
                               wire::Frame frame) = 0;
     virtual void keep_links(std::vector<NodeId> members) = 0;
+    /// See transport::ControlMesh.
+    virtual void set_time_in_line(Duration) {}
     /// Closes the links, of any purpose, that `peer` had before this boot: after a power cut they look open.
     virtual void close_older_boots(NodeId /*peer*/, BootEpoch) {}
 

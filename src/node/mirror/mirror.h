@@ -81,7 +81,7 @@ class Mirror {
     /// A row says that upstream has this: it can be fetched from there when no member has it.
     void remember(const std::string& repository, const Digest& digest, bool manifest);
     /// Until a client has an answer, or is told to ask elsewhere.
-    [[nodiscard]] Duration deadline() const { return options_.deadline; }
+    [[nodiscard]] Duration deadline() const { return options_.deadline + core_.time_in_line(); }
     /// Until a registry has answered.
     [[nodiscard]] Duration patience() const { return patience_within(options_.deadline); }
 

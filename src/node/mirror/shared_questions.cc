@@ -17,6 +17,7 @@ constexpr Duration kPausePerMember = 200us;  // where that makes a longer pause:
 /// Before more nodes ask: the road of the other one to the registry may be worse, or it may be a liar.
 constexpr Duration kTrustOther = 2s;
 constexpr std::int64_t kRoundsToAll = 8;
+constexpr int kRoundsInLine = 4;  // so that the longer wait of a large mesh has no more rounds
 constexpr Duration kShortest = 1s;     // what one node was told a moment ago is good for all that wait with it
 constexpr Duration kHearAgain = 1s;    // whether a registry rests
 constexpr Duration kPassOver = 5s;
@@ -49,7 +50,7 @@ void SharedQuestions::ask(const std::string& key, Duration lives, Done done, std
     const std::uint64_t number = at->second.number = ++last_number_;
     at->second.since = core_.now();
     at->second.lives = lives;
-    core_.later(deadline_ * 19 / 20, [=, this] {
+    core_.later(deadline_ * 19 / 20 + core_.time_in_line(), [=, this] {
         const auto late = open_.find(key);
         if (late == open_.end() || late->second.number != number) return;
         if (late->second.round > 0 && !late->second.apart) pass_over(key);  // as those will that asked in vain
@@ -91,8 +92,10 @@ void SharedQuestions::wait_or_join(const std::string& key, Question& question, c
         const Duration pause = std::clamp<Duration>(kPausePerMember * core_.member_count(), kLookAgain, kShortest / 2);
         core_.later(pause, [=, this] { take_turn(key, number, outside); });
     };
-    const auto round = (core_.now() - question.since) / std::min(kTrustOther, deadline_ / 2);
-    if (std::exchange(question.round, round) == round) return wait();
+    const Duration each = std::min(kTrustOther, deadline_ / 2) + core_.time_in_line() / kRoundsInLine;
+    const auto round = (core_.now() - question.since) / each;
+    if (round <= question.round) return wait();
+    question.round = round;
     const std::uint64_t places = std::uint64_t{1} << (2 * std::min<std::int64_t>(round - 1, kRoundsToAll));
     const std::uint64_t place = places + xxh3_64(core_.store().identity().node.bytes) % places;
     core_.ask_lease(subject_of(key + " apart " + std::to_string(place)), [=, this](const directory::LeaseSaid& said) {

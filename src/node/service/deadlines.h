@@ -19,8 +19,8 @@ class Deadlines {
     /// The core outlives this.
     explicit Deadlines(Core& core) : core_(core) {}
 
-    /// `answer` is called once: with what the result is called with, or with 503 when `within` is over. `within` is
-    /// the same each time.
+    /// `answer` is called once: with what the result is called with, or with 503 when `within` is over. Not before
+    /// earlier ones, should theirs have been longer.
     [[nodiscard]] OnAnswer limit(Duration within, OnAnswer answer);
 
   private:

@@ -116,7 +116,8 @@ void Service::look_up(r::GetBlob ask, Sight sight, OnAnswer answer) {
             [this, ask = std::move(ask), answer = std::move(answer)](std::string repository, bool mirrored) mutable {
                 ask.name = {{}, std::move(repository), {}};
                 if (!mirrored) return get_blob(std::move(ask), std::move(answer));
-                get_mirrored(std::move(ask), true, with_patience(std::move(answer), core_, mirror_->patience()));
+                const Duration patience = mirror_->patience() + core_.time_in_line();
+                get_mirrored(std::move(ask), true, with_patience(std::move(answer), core_, patience));
             });
 }
 

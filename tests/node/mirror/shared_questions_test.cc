@@ -201,3 +201,14 @@ TEST_CASE("a question behind another node's ends before the client's deadline, t
     node.pass(600ms);
     CHECK(node.last() == Errc::timeout);
 }
+
+TEST_CASE("among 1,000 members dials and questions have a second more" * doctest::test_suite("long")) {
+    Questioner node;
+    for (unsigned n = 1; n < 1000; ++n) meet(node.core, n);
+    CHECK(node.net.time_in_line == 1s);
+    node.ask(kTag);
+    node.pass(10400ms);
+    CHECK(node.told.empty());
+    node.pass(200ms);
+    CHECK(node.last() == Errc::timeout);
+}
