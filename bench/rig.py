@@ -24,7 +24,7 @@ import threading
 import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-RESULTS = os.path.join(ROOT, "bench", "results")
+RESULTS = os.environ.get("BENCH_RESULTS") or os.path.join(ROOT, "bench", "results")
 FASTREG = os.path.abspath(os.environ.get("FASTREG", os.path.join(ROOT, "build", "release", "fastreg")))
 MIB = 1 << 20
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"

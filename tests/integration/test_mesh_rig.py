@@ -194,6 +194,9 @@ def test_another_node_goes_on_at_the_registry_when_the_fetcher_is_killed_stopped
     for fault, ended in (("fetcher", 2), ("fetcher-stop", 1), ("fetcher-cut", 1)):
         said = survived(fault, "--nodes", "4", "--rate", "30", "--size", "12", "--registry", "--at", "0.5")
         check(int(re.search(r"(\d+) GET", said)[1]) >= ended, f"a successor has asked: {said}")
+        # It waits 2 s for a silent fetcher, and meanwhile nobody has the next chunk.
+        stall = int(re.search(r"longest stall (\d+) ms", said)[1])
+        check(fault == "fetcher" or stall > 500, f"the rig sees a stall where there is one: {said}")
 
 
 def test_a_fault_that_comes_too_late_is_no_success():

@@ -193,6 +193,13 @@ def containers(runner, tally):
                                                **({"FR_FULL": "1"} if FULL else {})})
 
 
+def bench(runner, tally):
+    build(runner, "release")
+    build(runner, "bench")
+    python_tests(runner, tally, "bench", {"FASTREG": f"{tree.ROOT}/build/release/fastreg",
+                                          "BENCH_PROGRAMS": f"{tree.ROOT}/build/bench/bench"})
+
+
 ASAN = {"ASAN_OPTIONS": "detect_leaks=1:abort_on_error=0:halt_on_error=1",
         "UBSAN_OPTIONS": "halt_on_error=1:print_stacktrace=1"}
 ASAN_KIND = "address" if BRIEF else "asan"
@@ -257,6 +264,7 @@ SUITES = [
     (rdma, 1800, "chunks by RDMA in a VM: Soft-RoCE, Soft-iWARP, two machines on a cable, the image"),
     (clients, 720, "skopeo, buildah, podman, containerd and docker against a three-node mesh"),
     (containers, 300, "both images with a dockerd of its own: the run line, a volume, three nodes by Compose"),
+    (bench, 180, "the programs of bench/ build; small simulations, their picture, a crowd at a real node, a void run"),
 ]
 
 # What --brief does not run (docs/decisions/0041). It is said at the end of every such check.
@@ -267,11 +275,12 @@ LEFT_OUT = {
     asan: "UBSan; the simulator's stories, which sim runs without a sanitizer",
     tsan: ALL_OF_IT,
     rdma: "the image; two machines on Soft-iWARP; all but six cases of real nodes; 1,800 of 2,000 connections",
+    bench: ALL_OF_IT,
 }
 
 # The lists of tools/packages that a suite needs besides those of a build, and what is built for it while others run.
 PACKAGES = {"integration": ["demo", "mirror", "bench"], "rdma": ["containers"], "clients": ["clients", "mirror"],
             "containers": ["containers"], "fuzz": ["sanitizers"], "asan": ["sanitizers"], "tsan": ["sanitizers"],
-            "sim": ["simulator"]}
+            "sim": ["simulator"], "bench": ["bench"]}
 KINDS = {"integration": "release", "clients": "release", "containers": "release", "fuzz": "fuzz",
          "asan": ASAN_KIND, "tsan": "tsan"}
