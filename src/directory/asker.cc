@@ -89,7 +89,7 @@ void Asker::on_deadline(Instant now, Outbox& out) {
         const auto here = it++;
         Question& q = here->second;
         if (q.next_at > now) continue;
-        if (q.to_ask.empty() && q.answers == 0 && now < q.in_line_until) {
+        if (q.to_ask.empty() && !q.authoritative && now < q.in_line_until) {
             q.next_at = q.in_line_until;
         } else if (q.to_ask.empty()) {  // the last one had its time as well
             q.silent.insert(q.silent.end(), q.waiting.begin(), q.waiting.end());

@@ -69,9 +69,14 @@ LeaseBook::Verdict LeaseBook::grant(Instant now, Shelf& shelf, const NodeId& ask
     terms.fence = std::max(terms.fence, before.terms.fence);
     if ((!its_own && !from_another_owner) || terms.fence == 0) terms.fence = next_fence(terms.fence);
     // Without progress it runs out, and is the stalled one's only until somebody else asks.
-    const Instant until = its_own && terms.stalled ? before.until : now + options_.lease_lifetime;
+    const Instant until = its_own && terms.stalled ? before.until : now + lifetime(terms);
     if (at != shelf.end() || has_room(now)) shelf[subject] = {asker, until, terms, its_own || terms.holds, now};
     return {asker, terms.fence};
+}
+
+/// One that is never renewed has to last for a read and a write of rows: the turn at immutable tags rests on that.
+Duration LeaseBook::lifetime(const Terms& terms) const {
+    return options_.lease_lifetime + (terms.holds ? Duration{} : 2 * time_in_line_);
 }
 
 bool LeaseBook::has_room(Instant now) {

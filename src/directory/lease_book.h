@@ -33,6 +33,8 @@ class LeaseBook {
     void on_unreachable(Instant now, const NodeId& node);
     /// Subjects with a lease or a word; those that are over count until room is needed.
     [[nodiscard]] std::size_t size() const { return in_order_.size() + ranges_.size() + words_.size(); }
+    /// See base/owners.h.
+    void set_time_in_line(Duration span) { time_in_line_ = span; }
 
   private:
     struct Lease {
@@ -55,8 +57,10 @@ class LeaseBook {
     [[nodiscard]] std::optional<Word> word_for(Instant now, const Digest& subject, wire::LeaseScope scope) const;
     [[nodiscard]] Verdict grant(Instant now, Shelf& shelf, const NodeId& asker, const Digest& subject, Terms terms);
     [[nodiscard]] bool has_room(Instant now);
+    [[nodiscard]] Duration lifetime(const Terms& terms) const;
 
     const Options& options_;
+    Duration time_in_line_{};
     Shelf in_order_;
     Shelf ranges_;
     std::map<WordKey, Said> words_;

@@ -38,6 +38,7 @@ wire::LeaseReply Leases::answer(Instant now, const NodeId& asker, const wire::Le
         reply.share = shares_.judge(now, asker, ask.subject);
         return reply;
     }
+    book_.set_time_in_line(mesh_.table.time_in_line());
     const LeaseBook::Verdict verdict = book_.judge(now, asker, ask.subject, ask.terms);
     reply.holder = verdict.holder;
     reply.told = verdict.word.told;

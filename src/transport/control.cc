@@ -139,7 +139,7 @@ struct ControlMesh::Impl final : ControlLinkOwner {
         const auto type = static_cast<wire::FrameType>(frame.type);
         const bool to_owner = type >= wire::FrameType::directory_first && type <= wire::FrameType::repo_last;
         const Duration more = to_owner && dials.size() <= kDialsInLine ? time_in_line : Duration{};
-        return {address, purpose, options.connect_timeout + more, options.handshake_timeout + more};
+        return {address, purpose, options.connect_timeout, options.handshake_timeout, more};
     }
 
     void send(NodeId to, const Endpoint& address, wire::Purpose purpose, wire::Frame frame) {

@@ -93,8 +93,8 @@ class ControlMesh {
     /// These nodes' links are not closed for being idle. Replaces the earlier list; dials nobody.
     void keep(std::vector<NodeId> nodes);
 
-    /// A dial for a frame to an owner (directory, rows) gets so much longer to connect, and for its handshake, while
-    /// few dials are open. See base/owners.h.
+    /// A dial for a frame to an owner (directory, rows) gets so much longer, while few dials are open. Later frames
+    /// to that node wait for the same dial. See base/owners.h.
     void set_time_in_line(Duration span);
 
     /// Closes all links to `peer`.

@@ -71,7 +71,8 @@ void Dial::try_next() {
                             .terms = identity_.terms,
                             .purposes = {},
                             .connect_timeout = setup_.connect_timeout,
-                            .handshake_timeout = setup_.handshake_timeout},
+                            .handshake_timeout = setup_.handshake_timeout,
+                            .in_line_until = loop_.now() + setup_.in_line},
             [this](auto outcome) { on_greeted(std::move(outcome)); });
         return;
     }

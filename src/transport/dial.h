@@ -25,6 +25,7 @@ class Dial {
         wire::Purpose purpose = wire::Purpose::gossip;
         Duration connect_timeout = 1500ms;
         Duration handshake_timeout = 2s;
+        Duration in_line{};  // more, for both together
     };
     /// `on_done` is called once, on a later turn of the loop; the Dial may be destroyed from it, or
     /// earlier, which gives up in silence.

@@ -57,7 +57,7 @@ Greeting::Greeting(uv::Loop& loop, Setup setup, OnDone on_done)
     if (connected_) {
         begin();
     } else {
-        deadline_.set(setup_.connect_timeout);
+        deadline_.set(std::max(loop_.now(), setup_.in_line_until) + setup_.connect_timeout);
         poll_.watch(false, true);
     }
 }
@@ -66,7 +66,7 @@ void Greeting::begin() {
     uv::tune_stream(setup_.fd.get());
     const bool data = setup_.mine.purpose == wire::Purpose::data;
     uv::set_user_timeout(setup_.fd.get(), data ? kDataUserTimeout : kControlUserTimeout);
-    deadline_.set(setup_.handshake_timeout);
+    deadline_.set(std::max(loop_.now(), setup_.in_line_until) + setup_.handshake_timeout);
     poll_.watch(true, false);
     for (const wire::Frame& frame : handshake_.start()) {
         if (!say(frame)) {

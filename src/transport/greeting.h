@@ -58,6 +58,7 @@ class Greeting final : public uv::PollHandler {
         std::vector<wire::Purpose> purposes;  // a responder takes these only
         Duration connect_timeout = 1500ms;
         Duration handshake_timeout = 2s;
+        Instant in_line_until{};  // neither of the two begins to run before
     };
     Greeting(uv::Loop& loop, Setup setup, OnDone on_done);
 

@@ -61,6 +61,19 @@ TEST_CASE("who stands in line at the first owner stays there when the others are
     CHECK(node.first<LeaseSaid>() != nullptr);
 }
 
+TEST_CASE("a lease that is not renewed outlasts a read and a write that both stand in line") {
+    // Two pushes could have had the turn at an immutable tag.
+    OneOfMany owner(2600);
+    const auto holder_when_asked_by = [&](std::uint64_t n, Duration later) {
+        owner.out.clear();
+        owner.core.on_message(owner.now + later, node_id(n), wire::LeaseAsk{1, blob(1)}, owner.out);
+        return std::get<wire::LeaseReply>(owner.first<Send>()->message).holder;
+    };
+    CHECK(holder_when_asked_by(1, 0s) == node_id(1));
+    CHECK(holder_when_asked_by(2, 18s) == node_id(1));
+    CHECK(holder_when_asked_by(2, 19s) == node_id(2));
+}
+
 TEST_CASE("a look-up is given up later in a large mesh alone") {
     for (const std::uint64_t members : {500U, 2600U}) {
         OneOfMany node(members);

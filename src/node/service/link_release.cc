@@ -83,11 +83,11 @@ void LinkRelease::sort_link(const Digest& blob, const repo::Row& row) {
 /// is otherwise of a delete so long ago that it was forgotten.
 void LinkRelease::judge_named(const std::map<Digest, Link>& links, const std::vector<repo::Row>& manifest) {
     if (!manifest.empty() && !manifest.front().tombstone) return;
-    const std::chrono::milliseconds least = manifest.empty() ? kForgotten : kYoung;
+    const Duration least = manifest.empty() ? kForgotten : young_for(core_);
     for (const auto& [blob, link] : links) {
         const std::uint64_t written = hlc_millis(link.hlc);
         const std::uint64_t age = core_.wall_ms() - std::min(core_.wall_ms(), written);
-        if (age >= static_cast<std::uint64_t>(least.count())) {
+        if (age >= static_cast<std::uint64_t>(millis_of(least))) {
             links_.emplace(blob, link);
         } else {
             released_.young = true;

@@ -36,6 +36,8 @@ class LinkRelease : public std::enable_shared_from_this<LinkRelease> {
 
     /// What is written is on every disk, or given up, after that.
     static constexpr std::chrono::seconds kYoung{10};
+    /// In a large mesh the link and its manifest may each stand in line.
+    [[nodiscard]] static Duration young_for(const Core& core) { return kYoung + 2 * core.time_in_line(); }
 
     /// `row`: of the manifest, as it was. `done` is called once.
     static void start(Core& core, ReadManifest read, When when, repo::Row row, const Digest& manifest, Done done);

@@ -176,7 +176,7 @@ void Service::settle_links(const repo::Row& row, const Digest& digest, int times
             if (!written) tell_links_stay(row.repository, written.error());
             done();  // the manifest is gone all the same
             if (!again || times == 0) return;
-            core_.later(LinkRelease::kYoung, [=, this] { settle_links(row, digest, times - 1, [] {}); });
+            core_.later(LinkRelease::young_for(core_), [=, this] { settle_links(row, digest, times - 1, [] {}); });
         };
         if (released.changes.empty()) return settled({});
         core_.write_rows(row.repository, std::move(released.changes), settled);
