@@ -27,7 +27,7 @@ using ShardId = std::uint16_t;
 [[nodiscard]] std::uint64_t owner_weight(ShardId shard, const NodeId& node);
 
 /// How long a question may stand in line at an owner: in a fan-out all `members` turn to it at once, each with a
-/// handshake of about 1 ms (bench/crowd). Every wait that gives up on owners is longer by this (docs/decisions/0058).
+/// handshake of about 1 ms (bench/crowd). docs/decisions/0058 names the waits that allow for it.
 [[nodiscard]] constexpr Duration time_in_line(std::size_t members) {
     constexpr std::size_t kWithinUsualWaits = 500;
     return members <= kWithinUsualWaits ? 0ms : 2ms * static_cast<std::int64_t>(members - kWithinUsualWaits);

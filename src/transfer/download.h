@@ -427,7 +427,7 @@ class Download {
     bool source_in_sight_ = false;  // at that check
     Instant tried_again_{};  // for a client that came while there was no source
     Instant not_given_up_before_{};  // while a whole copy that is in demand is waited for, or the end of a jam
-    Instant in_line_until_{};        // the first look-up may be, unless it has ended
+    Instant in_line_until_{};        // an unanswered first look-up may just be queued at its owner
     Instant wake_ = Instant::never();
     Instant next_lookup_ = Instant::never();
     Duration lookup_wait_;

@@ -24,7 +24,7 @@ constexpr Duration kTick = 1s;
 constexpr std::size_t kDialsMax = 512;
 /// Of those: a holder of many blobs dials thousands of owners at once, and no probe may fail for that.
 constexpr std::size_t kDialsOfGossip = 64;
-/// Of those: hosts that have vanished keep them for all that time.
+/// Only so many get the time in line, for all of which a host that has vanished keeps a dial open.
 constexpr std::size_t kDialsInLine = 128;
 /// Of the links that a new key makes old, closed in one tick: a mesh shall not dial all its links anew at once.
 constexpr std::size_t kRemadeAtOnce = 4;

@@ -57,16 +57,21 @@ Greeting::Greeting(uv::Loop& loop, Setup setup, OnDone on_done)
     if (connected_) {
         begin();
     } else {
-        deadline_.set(std::max(loop_.now(), setup_.in_line_until) + setup_.connect_timeout);
+        allow(setup_.connect_timeout);
         poll_.watch(false, true);
     }
+}
+
+void Greeting::allow(Duration timeout) {
+    allowed_ = timeout + std::max<Duration>(setup_.in_line_until - loop_.now(), 0s);
+    deadline_.set(allowed_);
 }
 
 void Greeting::begin() {
     uv::tune_stream(setup_.fd.get());
     const bool data = setup_.mine.purpose == wire::Purpose::data;
     uv::set_user_timeout(setup_.fd.get(), data ? kDataUserTimeout : kControlUserTimeout);
-    deadline_.set(std::max(loop_.now(), setup_.in_line_until) + setup_.handshake_timeout);
+    allow(setup_.handshake_timeout);
     poll_.watch(true, false);
     for (const wire::Frame& frame : handshake_.start()) {
         if (!say(frame)) {
@@ -102,12 +107,12 @@ void Greeting::on_timeout() {
     if (!broken_.empty()) return end({false, broken_});
     if (!connected_) {
         return end({false, "no answer from " + setup_.remote.str() + " within " +
-                               std::to_string(millis_of(setup_.connect_timeout)) +
+                               std::to_string(millis_of(allowed_)) +
                                " ms; is the address right, and the port open in the firewall?"});
     }
     (void)say(wire::encode_close({wire::CloseCode::timeout, "no handshake in time", wire::kVersions}));
     end({false, setup_.remote.str() + " did not finish the handshake within " +
-                    std::to_string(millis_of(setup_.handshake_timeout)) + " ms"});
+                    std::to_string(millis_of(allowed_)) + " ms"});
 }
 
 void Greeting::on_readable() { (void)take_input(0); }

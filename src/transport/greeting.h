@@ -75,6 +75,8 @@ class Greeting final : public uv::PollHandler {
     void give_up(wire::CloseCode code, const std::string& why);
 
   private:
+    /// For the step that begins now, behind what is left of the time in line.
+    void allow(Duration timeout);
     void begin();
     void on_timeout();
     [[nodiscard]] bool say(const wire::Frame& frame);
@@ -103,6 +105,7 @@ class Greeting final : public uv::PollHandler {
     std::unique_ptr<tls::Session> seal_;
     bool under_way_ = false;  // the first record of the peer has arrived
     uv::Timer deadline_;
+    Duration allowed_{};  // what it was last set to
     uv::Poll poll_;
     bool connected_;
     std::string broken_;  // why it failed before it began
