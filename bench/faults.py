@@ -380,8 +380,8 @@ class Liar(Fault):
 
     @functools.cached_property
     def verdicts(self):
-        """By kind, whether the others name it. Without those that had no chance to lie: the last chunk is one among hundreds."""
-        liars = {number: kind for number, kind in self.kinds().items() if self.said(number, "lied")}
+        """By kind, whether an honest node names it. Without those that lied to none: the last chunk is one among hundreds."""
+        liars = {number: kind for number, kind in self.kinds().items() if self.lied(number)}
         found, end = set(), time.monotonic() + VERDICT
         while True:
             found |= {number for number, kind in liars.items() if number not in found and self.is_named(number, kind)}
@@ -393,10 +393,7 @@ class Liar(Fault):
         return [kind for kind, named in self.verdicts.items() if not named]
 
     def is_named(self, number, kind):
-        if kind == "forge":
-            return self.named(number)
-        # The only node that asked for the last chunk may be another liar.
-        return self.told("silent", number, self.nodes.values() if kind == "withhold" else self.living())
+        return self.named(number) if kind == "forge" else self.told("silent", number, self.living())
 
     def words(self):
         verdicts = self.verdicts
@@ -409,14 +406,18 @@ class Liar(Fault):
     def said(self, number, word):
         return word in self.proxies[number][1].read_text().split()
 
+    def lied(self, number):
+        """To an honest node. The links of a mute one are rightly dropped, with its requests (docs/decisions/0050)."""
+        return any(self.said(number, node.address) for node in self.living())
+
     def strike(self):
         """It lies whenever it is asked."""
 
     def happened(self):
         # The last chunk may not have been asked of it.
         for number, kind in self.kinds().items():
-            if kind != "withhold" and not self.said(number, "lied"):
-                raise RuntimeError(f"nobody asked the liar that was to {kind}")
+            if kind != "withhold" and not self.lied(number):
+                raise RuntimeError(f"no honest node asked the liar that was to {kind}")
             if kind == "forge" and not self.named(number):
                 raise RuntimeError("the forger lied and was not named")
         return True

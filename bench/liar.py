@@ -9,7 +9,7 @@ The node listens at PORT of its loopback. It proves the cluster key itself, and 
     withhold   gives all but the last chunk
     forge      changes a byte of each chunk, and gives the chain that fits them; BLOB is a file of the true bytes
 
-Says "ready", and "lied" each time it does. Frames and keys: docs/PROTOCOL.md.
+Says "ready", and "lied to ADDRESS" each time it does. Frames and keys: docs/PROTOCOL.md.
 """
 import asyncio
 import ctypes
@@ -41,11 +41,10 @@ def forged_chain(path):
     return links
 
 
-def lied():
-    print("lied", flush=True)
+async def relay(source, sink, peer):
+    def lied():
+        print("lied to", peer, flush=True)
 
-
-async def relay(source, sink):
     try:
         while True:
             head = await source.readexactly(16)
@@ -80,7 +79,8 @@ async def relay(source, sink):
 
 async def on_peer(from_peer, to_peer):
     from_node, to_node = await asyncio.open_connection("127.0.0.1", PORT)
-    await asyncio.gather(relay(from_peer, to_node), relay(from_node, to_peer))
+    peer = to_peer.get_extra_info("peername")[0]
+    await asyncio.gather(relay(from_peer, to_node, peer), relay(from_node, to_peer, peer))
 
 
 async def main():

@@ -496,6 +496,27 @@ TEST_CASE("who withholds chunks is named though a forged chain is left meanwhile
     CHECK(lied >= 10);
 }
 
+TEST_CASE("each honest node names who withheld a chunk from it, though links between liars are dropped" *
+          doctest::test_suite("long")) {
+    std::size_t let_down = 0;
+    for (std::uint64_t seed = 1; seed <= 100; ++seed) {
+        CAPTURE(seed);
+        SwarmSim sim(behind_queues(8, 32, 3, seed));
+        sim.make_complete(2);
+        sim.fault(2).forged_chain = true;
+        sim.fault(4).silent = sim.fault(6).trickles = sim.fault(8).withholds_last = true;
+        for (std::size_t n = 1; n <= 8; ++n) sim.add_reader(n);
+        sim.run(200s);
+        sim.go_on(4s);
+        for (std::size_t honest = 1; honest <= 8; honest += 2) {
+            if (!sim.withheld(8, honest)) continue;
+            ++let_down;
+            CHECK(sim.core(honest).overdue(sim.now(), sim.id(8)));
+        }
+    }
+    CHECK(let_down >= 30);
+}
+
 TEST_CASE("a quarter of 32 nodes of 5 Mbit/s dies: one fan-out in 20 at most has a stall of over 500 ms" *
           doctest::test_suite("long")) {
     // Two in five had one: the first nodes to have a chunk have no neighbour with another.

@@ -115,6 +115,7 @@ class SwarmSim {
     [[nodiscard]] std::uint64_t dials() const { return dials_; }
     /// The nodes that took a request of one that still lives, and sent nothing of the chunk, or next to nothing.
     [[nodiscard]] std::set<NodeId> withholders() const;
+    [[nodiscard]] bool withheld(std::size_t by, std::size_t from) const;
     /// Now, by any node that lives.
     [[nodiscard]] std::set<NodeId> called_silent() const;
     /// How often a node sent the blob.

@@ -24,6 +24,8 @@ std::set<NodeId> SwarmSim::withholders() const {
     return found;
 }
 
+bool SwarmSim::withheld(std::size_t by, std::size_t from) const { return nodes_[from]->let_down_by.contains(id(by)); }
+
 std::set<NodeId> SwarmSim::called_silent() const {
     std::set<NodeId> found;
     for (const auto& node : nodes_) {
