@@ -58,9 +58,8 @@ struct Context {
         if (asked.outstanding() == 0) waited_for.erase(at);
     }
     [[nodiscard]] Duration silent_after() const { return patience.silent_after(options); }
-    [[nodiscard]] Duration drop_after() const { return patience.drop_after(options); }
     [[nodiscard]] Duration drop_after(const NodeId& id) const {
-        return near(id) ? drop_after() : patience.drop_far_after(options);
+        return near(id) ? patience.drop_after(options) : patience.drop_far_after(options);
     }
     void set_zone(const NodeId& id, const std::string& its_zone) {
         forget_zone(id);

@@ -8,10 +8,14 @@ namespace {
 
 constexpr Duration kNextTrial = 1s;
 
+Unanswered::PatienceWith patience_of(const Context& context) {
+    return [&context](const NodeId& node) { return context.drop_after(node); };
+}
+
 }  // namespace
 
 void Transfer::Impl::judge_silence(Instant now, Outbox& out) {
-    for (const NodeId& node : context.unanswered.on_deadline(now, context.drop_after(), out)) {
+    for (const NodeId& node : context.unanswered.on_deadline(now, patience_of(context), out)) {
         context.peer(node).name_as_overdue(now);
     }
     std::vector<NodeId> gone;
@@ -34,7 +38,7 @@ void Transfer::Impl::judge_silence(Instant now, Outbox& out) {
 }
 
 Instant Transfer::Impl::next_silence() const {
-    Instant next = context.unanswered.next_deadline(context.drop_after());
+    Instant next = context.unanswered.next_deadline(patience_of(context));
     for (const NodeId& node : context.waited_for) {
         const Peer& peer = context.peers.at(node);
         next = std::min(next, peer.silent_since() + (peer.moved() ? context.drop_after(node) : context.silent_after()));

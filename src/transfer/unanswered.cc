@@ -32,11 +32,11 @@ void Unanswered::on_end(const NodeId& from, RequestId request) {
     if (it != end) open_.erase(it);
 }
 
-std::vector<NodeId> Unanswered::on_deadline(Instant now, Duration patience, Outbox& out) {
+std::vector<NodeId> Unanswered::on_deadline(Instant now, const PatienceWith& patience, Outbox& out) {
     std::vector<NodeId> overdue;
     for (auto it = open_.begin(); it != open_.end();) {
         const auto& [node, open] = *it;
-        if (now < open.due(patience)) {
+        if (now < open.due(patience(node))) {
             ++it;
             continue;
         }
@@ -47,9 +47,9 @@ std::vector<NodeId> Unanswered::on_deadline(Instant now, Duration patience, Outb
     return overdue;
 }
 
-Instant Unanswered::next_deadline(Duration patience) const {
+Instant Unanswered::next_deadline(const PatienceWith& patience) const {
     Instant next = Instant::never();
-    for (const auto& [node, open] : open_) next = std::min(next, open.due(patience));
+    for (const auto& [node, open] : open_) next = std::min(next, open.due(patience(node)));
     return next;
 }
 

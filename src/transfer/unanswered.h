@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <vector>
 
@@ -16,6 +17,8 @@ namespace fastreg::transfer {
 
 class Unanswered {
   public:
+    using PatienceWith = std::function<Duration(const NodeId&)>;
+
     /// Calls the request off now, or when its peer has shown what it does with it.
     void call_off(Instant now, const NodeId& from, RequestId request, std::uint64_t got, Outbox& out);
     /// Of any request, as Transfer::on_bytes().
@@ -25,8 +28,8 @@ class Unanswered {
     void on_node_gone(const NodeId& node) { open_.erase(node); }
 
     /// Calls off those that were answered, and those that have had `patience`; returns the peers of the latter.
-    [[nodiscard]] std::vector<NodeId> on_deadline(Instant now, Duration patience, Outbox& out);
-    [[nodiscard]] Instant next_deadline(Duration patience) const;
+    [[nodiscard]] std::vector<NodeId> on_deadline(Instant now, const PatienceWith& patience, Outbox& out);
+    [[nodiscard]] Instant next_deadline(const PatienceWith& patience) const;
 
     static constexpr std::size_t kPerPeer = 2;  // as many as it is asked for at a time in a swarm
 

@@ -6,6 +6,8 @@
 namespace fastreg::transfer {
 namespace {
 
+Duration two_seconds(const NodeId&) { return 2s; }
+
 /// A download that has ended; the node that was asked first for one of its chunks has sent nothing of it.
 struct Withheld : CoreRig {
     Withheld() {
@@ -75,13 +77,13 @@ TEST_CASE("an overtaken request may wait for those before it and for this node, 
     Outbox out;
     unanswered.call_off(now, node(1), 7, 0, out);
     unanswered.on_bytes(now + 1s, node(1), 6, 5000);
-    CHECK(unanswered.next_deadline(2s) == now + 3s);
+    CHECK(unanswered.next_deadline(two_seconds) == now + 3s);
     unanswered.on_bytes(now + 2s, node(1), 7, 0);
     unanswered.on_bytes(now + 3s, node(1), 8, 5000);
     unanswered.on_bytes(now + 3s, node(1), 7, 1);  // as good as none
     unanswered.on_end(node(1), 8);
-    CHECK(unanswered.next_deadline(2s) == now + 4s);
-    CHECK(unanswered.on_deadline(now + 4s, 2s, out) == std::vector{node(1)});
+    CHECK(unanswered.next_deadline(two_seconds) == now + 4s);
+    CHECK(unanswered.on_deadline(now + 4s, two_seconds, out) == std::vector{node(1)});
 }
 
 TEST_CASE("two requests of each peer stay open, and none whose bytes have begun to come") {
@@ -97,7 +99,34 @@ TEST_CASE("two requests of each peer stay open, and none whose bytes have begun 
     for (std::size_t i = 0; i < 3; ++i) CHECK(std::holds_alternative<DiscardFetch>(out[i]));
     for (std::size_t i = 3; i < 5; ++i) CHECK(std::holds_alternative<CancelFetch>(out[i]));
     unanswered.on_end(node(1), 1);  // to answer one is not enough
-    CHECK(unanswered.on_deadline(now + 2s, 2s, out) == std::vector{node(1), node(2)});
+    CHECK(unanswered.on_deadline(now + 2s, two_seconds, out) == std::vector{node(1), node(2)});
+}
+
+TEST_CASE("behind a full link between zones a request that is called off has as long as any other") {
+    // Honest nodes there were called silent after 2 s.
+    CoreRig rig;
+    rig.start();
+    for (const NodeId& id : {node(1), node(2)}) {
+        Member member;
+        member.id = id;
+        member.zone = "far";
+        rig.core.on_member(rig.now, member, rig.out);
+    }
+    const auto until = [&](const auto& happened) {
+        for (int i = 0; i < 500 && !happened(); ++i) rig.wait(10ms);
+        REQUIRE(happened());
+    };
+    rig.source(1);
+    until([&] { return !rig.all<DropLink>().empty(); });
+    ChunkMap last(16);
+    last.set(15);
+    rig.source(2, last);
+    until([&] { return rig.all<FetchChunk>().back().from == node(2); });
+    rig.map(2, rig.grid.blob_size(), ChunkMap(16));
+    rig.wait(3999ms);
+    CHECK_FALSE(rig.core.overdue(rig.now, node(2)));
+    rig.wait(2ms);
+    CHECK(rig.core.overdue(rig.now, node(2)));
 }
 
 TEST_CASE("who takes a chunk out of its map has to answer the request for it all the same") {
