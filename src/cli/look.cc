@@ -270,7 +270,7 @@ Exit ask_and_print(const Invocation& invocation, const AdminClient& node, const 
             // Home and clear to the end: no flicker, and the scroll-back stays as it was.
             if (invocation.watch && console.terminal) console.out << "\033[H\033[J";
             if (invocation.watch && !console.terminal && round > 1) console.out << '\n';
-            print(answer.json, console);
+            print(answer.json, console.resized());
         }
         was_missing = !answer.ok();
         console.out.flush();

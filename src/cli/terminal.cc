@@ -64,6 +64,11 @@ std::size_t sequence(std::string_view text) {
 
 }  // namespace
 
+Console Console::resized() const {
+    if (descriptor < 0) return *this;
+    return {out, err, width_of(descriptor), colour, terminal, height_of(descriptor), descriptor};
+}
+
 std::string Console::paint(std::string_view text, Style style) const {
     if (!colour || style == Style::plain) return std::string(text);
     return std::string(code_of(style)) + std::string(text) + "\033[0m";
@@ -72,7 +77,8 @@ std::string Console::paint(std::string_view text, Style style) const {
 void Console::complain(std::string_view text) const { err << "fastreg: " << text << '\n'; }
 
 void Console::show_progress(std::string_view text) const {
-    if (terminal) err << "\r\033[K" << fitted(text, static_cast<std::size_t>(std::max(width - 1, 1))) << std::flush;
+    if (!terminal) return;
+    err << "\r\033[K" << fitted(text, static_cast<std::size_t>(std::max(resized().width - 1, 1))) << std::flush;
 }
 
 Console own_console() {
@@ -80,8 +86,8 @@ Console own_console() {
     const char* no_color = std::getenv("NO_COLOR");
     const char* term = std::getenv("TERM");
     const bool dumb = term != nullptr && std::string_view(term) == "dumb";
-    return Console{std::cout, std::cerr, width_of(STDOUT_FILENO),
-                   terminal && !dumb && (no_color == nullptr || *no_color == '\0'), terminal, height_of(STDOUT_FILENO)};
+    const bool colour = terminal && !dumb && (no_color == nullptr || *no_color == '\0');
+    return {std::cout, std::cerr, width_of(STDOUT_FILENO), colour, terminal, height_of(STDOUT_FILENO), STDOUT_FILENO};
 }
 
 void pause_for(Duration span) { (void)::poll(nullptr, 0, static_cast<int>(millis_of(span))); }

@@ -29,9 +29,12 @@ struct Console {
     bool colour = false;  // `out` is a terminal and NO_COLOR is not set
     bool terminal = false;
     int height = kUsualHeight;  // lines of `out`, where it is a terminal
+    int descriptor = -1;        // of `out`, where it has one
 
     static constexpr int kUsualHeight = 24;
 
+    /// With the size that its terminal has now.
+    [[nodiscard]] Console resized() const;
     /// The text in that style, or the text alone where there are no colours.
     [[nodiscard]] std::string paint(std::string_view text, Style style) const;
     /// "fastreg: <text>" on standard error.

@@ -4,6 +4,7 @@ import os
 import signal
 import subprocess
 import sys
+import termios
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
@@ -338,6 +339,21 @@ def test_ctrl_c_while_the_registry_hangs():
             finally:
                 command.kill()
             equal(command.returncode, -signal.SIGINT if twice else 5, str(said))
+
+
+def test_a_watch_follows_the_size_of_its_terminal():
+    screen, terminal = os.openpty()
+    termios.tcsetwinsize(terminal, (24, 200))
+    with Mesh(3) as mesh, open(screen, errors="replace") as lines:
+        watcher = subprocess.Popen([FASTREG, "peers", "--watch", "--data-dir", mesh[1].data_dir], stdout=terminal)
+        os.close(terminal)
+        try:
+            check(any("node3" in lines.readline() for _ in range(4)), "all are shown")
+            termios.tcsetwinsize(screen, (4, 200))
+            check(any("and 2 more" in lines.readline() for _ in range(20)), "then one is")
+        finally:
+            watcher.terminate()
+            watcher.wait()
 
 
 def test_a_fan_out_is_watched_from_before_it_begins():
