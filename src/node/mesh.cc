@@ -315,7 +315,8 @@ void Mesh::discard_fetch(RequestId request) {
 void Mesh::serve(Serve order) {
     if (router_ == nullptr) return;
     auto file = std::make_shared<OpenFile>(loop_, self_, order.digest, std::move(order.file));
-    router_->serve({order.to, order.request, std::move(file), order.offset, order.length, order.urgent, order.window});
+    router_->serve(
+        {order.to, order.request, std::move(file), order.offset, order.length, order.urgent, order.window_rate});
 }
 
 void Mesh::cancel_serve(NodeId to, RequestId request) {

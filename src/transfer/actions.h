@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <variant>
 #include <vector>
@@ -62,7 +63,7 @@ struct ServeChunk {
     std::uint64_t offset = 0;  // in the blob
     std::uint64_t length = 0;
     bool urgent = false;
-    std::uint32_t window = 0;  // bytes of it that should be on their way at a time; 0: any (send_window.h)
+    std::optional<std::uint32_t> window_rate{};  // of SendWindow::rate()
 };
 
 /// The asker gave up: stop at the next piece. No on_served() is needed.

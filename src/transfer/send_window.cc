@@ -7,12 +7,15 @@
 namespace fastreg::transfer {
 namespace {
 
-constexpr double kFast = 34e6 / 8;                 // bytes a second; above it a window gains nothing
-constexpr std::size_t kWindowFrom = 3;             // downloaders: the window of one would idle the link each round trip
-constexpr std::uint64_t kStretch = 32;             // chunks: four times what the sockets of all slots take at once
-constexpr Duration kQuick = 4ms;                   // for the least chunk: 260 Mbit/s
-constexpr unsigned kQuickInARow = 16;              // more than the burst of a shaper lets through
+constexpr double kFast = 350e6 / 8;     // bytes a second; above it windows gain little, and each costs a wake
+constexpr std::size_t kWindowFrom = 3;  // downloaders: fewer reach the bound without
+constexpr std::uint64_t kStretch = 32;  // chunks: four times what the sockets of all slots take at once
+constexpr unsigned kQuickInARow = 16;   // chunks: more than the burst of a shaper lets through
 constexpr Duration kLately = 1s;
+
+double speed_of(std::uint64_t bytes, Duration took) {
+    return static_cast<double>(bytes) / seconds_of(std::max<Duration>(took, 1us));
+}
 
 }  // namespace
 
@@ -33,7 +36,7 @@ void SendWindow::measure(Stretch& stretch, Instant now, std::uint64_t bytes) {
         stretch.bytes += bytes;
         stretch.largest = std::max(stretch.largest, bytes);
         if (stretch.bytes < kStretch * std::max<std::uint64_t>(stretch.largest, kChunkSizeMin)) return;
-        if (static_cast<double>(stretch.bytes) >= kFast * seconds_of(now - stretch.since)) fast_ = true;
+        fastest_ = std::max(fastest_, speed_of(stretch.bytes, now - stretch.since));
     }
     stretch = {.since = now, .last = now};
 }
@@ -41,12 +44,13 @@ void SendWindow::measure(Stretch& stretch, Instant now, std::uint64_t bytes) {
 /// A fast link that is seldom busy for a whole stretch shows itself so.
 void SendWindow::on_served_by_window(std::uint64_t bytes, Duration took) {
     if (bytes < kChunkSizeMin) return;
-    quick_ = took < kQuick ? quick_ + 1 : 0;
-    if (quick_ >= kQuickInARow) fast_ = true;
+    quick_ = speed_of(bytes, took) >= kFast ? quick_ + 1 : 0;
+    if (quick_ >= kQuickInARow) fastest_ = kFast;
 }
 
-std::uint32_t SendWindow::bytes(Instant now, std::uint64_t length) const {
-    return fast_ || now >= crowd_until_ || now < registry_until_ || length > kShortUpTo ? 0 : kBytes;
+std::optional<std::uint32_t> SendWindow::rate(Instant now, std::uint64_t length) const {
+    if (fastest_ >= kFast || now >= crowd_until_ || now < registry_until_ || length > kShortUpTo) return {};
+    return static_cast<std::uint32_t>(fastest_);
 }
 
 }  // namespace fastreg::transfer

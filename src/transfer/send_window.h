@@ -1,11 +1,12 @@
-// How many bytes of a chunk may be on their way at a time. TCP fills whatever queue a link has; on a slow uplink that
-// several nodes take from, each request, Have and Busy then waits behind it, and a chunk that finds no room in it waits
-// for 200 ms and more. A window keeps that queue short. A node that has once sent or received at 34 Mbit/s uses none.
-// The figures are in docs/decisions/0042. Of all blobs together. A value.
+// Whether a chunk is sent by windows (transport/tcp/write_size.h). TCP fills whatever queue a link has; on a slow
+// uplink that several nodes take from, each request, Have and Busy then waits behind it, and a chunk that finds no room
+// in it waits for 200 ms and more. Windows keep that queue short. A node that has once sent or received at 350 Mbit/s
+// uses none. The figures are in docs/decisions/0042 and 0059. Of all blobs together. A value.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 
 #include "base/instant.h"
 
@@ -13,7 +14,7 @@ namespace fastreg::transfer {
 
 class SendWindow {
   public:
-    /// A chunk was asked for, of a blob that so many neighbours download.
+    /// A chunk was asked for, of a blob that so many download: neighbours, and this node.
     void on_asked(Instant now, std::size_t downloaders);
     /// A registry sends to this node. Acknowledgements queue behind that, and a window would leave the uplink idle.
     void on_registry_bytes(Instant now);
@@ -24,10 +25,10 @@ class SendWindow {
     /// A chunk has come from a peer. A window yields to senders without one: what a node sends hides a fast link.
     void on_received(Instant now, std::uint64_t bytes);
 
-    /// For a chunk of `length` bytes that begins now; 0: no limit.
-    [[nodiscard]] std::uint32_t bytes(Instant now, std::uint64_t length) const;
+    /// For a chunk of `length` bytes that begins now: nothing, if it has no window. Else the most bytes a second that
+    /// this node's link has carried, which the window has to keep up; 0 until 32 chunks have gone one way in a row.
+    [[nodiscard]] std::optional<std::uint32_t> rate(Instant now, std::uint64_t length) const;
 
-    static constexpr std::uint32_t kBytes = 18'500;  // two jumbo frames, which are acknowledged at once
     static constexpr std::uint64_t kShortUpTo = 256U << 10U;  // bytes; beside a larger chunk the queue is short
 
   private:
@@ -41,7 +42,7 @@ class SendWindow {
 
     void measure(Stretch& stretch, Instant now, std::uint64_t bytes);
 
-    bool fast_ = false;  // for good: a link is as fast as it ever was
+    double fastest_ = 0;  // bytes a second: a link is as fast as it ever was
     Stretch served_;
     Stretch received_;
     unsigned quick_ = 0;  // chunks in a row

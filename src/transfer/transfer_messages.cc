@@ -9,7 +9,7 @@ void Transfer::Impl::on_get_chunk(Instant now, const NodeId& from, const wire::G
     const bool here = download == nullptr ? whole_size(m.digest) == m.size
                                           : download->size() == m.size && in_grid && download->has(m.chunk);
     if (in_grid && here) {
-        context.send_window.on_asked(now, download != nullptr ? download->swarm().downloaders()
+        context.send_window.on_asked(now, download != nullptr ? download->swarm().downloaders() + 1
                                                               : seeder.downloaders(now, m.digest));
         const Seeder::Asked asked = seeder.on_asked(now, from, m);
         const std::vector<NodeId> others = download != nullptr ? download->others_with(m.chunk, from)

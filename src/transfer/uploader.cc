@@ -93,10 +93,11 @@ void Uploader::start(Instant now, std::vector<Serve>::iterator next, Outbox& out
     serve.active = true;
     serve.started = now;
     const ChunkGrid grid(serve.ask.size);
-    serve.window = context_.near(serve.to) ? context_.send_window.bytes(now, grid.chunk_size()) : 0;
+    const auto window_rate = context_.near(serve.to) ? context_.send_window.rate(now, grid.chunk_size()) : std::nullopt;
+    serve.by_window = window_rate.has_value();
     out.push_back(ServeChunk{serve.to, serve.ask.request, serve.ask.digest, serve.ask.size, serve.ask.chunk,
                              grid.offset_of(serve.ask.chunk), grid.size_of(serve.ask.chunk), serve.ask.urgent,
-                             serve.window});
+                             window_rate});
 }
 
 std::vector<Uploader::Serve>::iterator Uploader::next_in_turn(Instant now) {
@@ -141,7 +142,7 @@ std::optional<Uploader::Served> Uploader::on_served(Instant now, const NodeId& t
         usual_ = usual_.count() == 0 ? took : usual_ + (took - usual_) / 8;
         // Twenty that end together would look like a fast link.
         if (!it->pressing) context_.send_window.on_served(now, served.bytes);
-        if (it->window != 0) context_.send_window.on_served_by_window(served.bytes, took);
+        if (it->by_window) context_.send_window.on_served_by_window(served.bytes, took);
     }
     serves_.erase(it);
     start_waiting(now, out);

@@ -49,7 +49,7 @@ class Uploader {
         bool offered = false;
         bool pressing = false;  // its node is stalled, or all soon are: it may have a slot beyond the usual ones
         Instant started;
-        std::uint32_t window = 0;  // bytes (send_window.h)
+        bool by_window = false;  // see send_window.h
     };
     [[nodiscard]] bool holds_slot(Instant now, const Serve& serve) const;
     [[nodiscard]] Duration slow_after() const;

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -62,7 +63,8 @@ struct ServeOrder {
     std::uint64_t file_offset = 0;
     std::uint64_t length = 0;  // the whole chunk, at most kChunkSizeMax
     bool urgent = false;
-    std::uint32_t window = 0;  // bytes that should be on their way at a time; 0: any. For TCP alone
+    /// It goes by windows that keep up so many bytes a second; 0: the link's speed is not known. For TCP alone.
+    std::optional<std::uint32_t> window_rate{};
 };
 
 enum class FetchEnd : std::uint8_t {

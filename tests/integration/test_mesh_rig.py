@@ -46,8 +46,8 @@ def processes(rig):
                           check=False).stdout.splitlines()
 
 
-def in_the_middle_of_a_fan_out():
-    rig = start("--rate", "5", "--size", "6")
+def in_the_middle_of_a_fan_out(mbit=5, mib=6):
+    rig = start("--rate", str(mbit), "--size", str(mib))
 
     def all_fetch():
         if rig.poll() is not None:
@@ -95,21 +95,21 @@ def test_the_profile_accounts_for_the_time_of_each_node():
     check(p50 * 2 / 3 <= 1 + more + sum(idle) <= last + 0.01, f"the parts are the nodes' mean time: {said}")
 
 
-def test_on_slow_links_a_source_sends_to_a_crowd_by_a_window():
-    """It filled its uplink's queue: answers waited in it, and chunks that found no room waited for 200 ms."""
-    rig = in_the_middle_of_a_fan_out()
-    source = os.path.basename(next(name for name in namespaces(rig) if name.endswith("-h0")))
+def test_on_slow_links_all_send_by_windows_long_after_they_have_measured_them():
+    """They filled their uplinks' queues: answers waited there, and chunks that found no room waited for 200 ms."""
+    rig = in_the_middle_of_a_fan_out(mbit=60, mib=64)
+    hosts = [f"frb-{rig.pid}-h{number}" for number in range(NODES + 1)]
+    partial, = glob.glob(f"/dev/shm/fastreg-bench-{rig.pid}-*/n1/partial/sha256-*")
+    until(lambda: os.stat(partial).st_blocks * 512 > 24 << 20, "a node has a third of the blob", 60)
     with socket.socket() as probe:
         try:
             expected = probe.getsockopt(socket.SOL_SOCKET, SO_BUF_LOCK) == 0
         except OSError:  # before Linux 5.15
             expected = False
-
-    def narrow():
-        return ",tb18500," in subprocess.check_output(["ss", "-N", source, "-tm"], text=True)
-    until(lambda: narrow() == expected, f"a narrow send buffer at the source: {expected}", 10)
+    narrow = [",tb18500," in subprocess.check_output(["ss", "-N", host, "-tm"], text=True) for host in hosts]
     said = rig.communicate(timeout=120 * PATIENCE)[0]
     equal(rig.returncode, 0, said)
+    equal(narrow, [expected] * len(hosts), "a narrow send buffer at the source, and at each node")
 
 
 def test_a_stall_is_told_apart_from_the_part_of_it_in_which_another_node_was_ahead():

@@ -1,4 +1,4 @@
-// How much of a chunk a sender has on its way.
+// When a sender goes by windows, and what speed they have to keep up.
 #include "transfer/send_window.h"
 
 #include "core_rig.h"
@@ -13,9 +13,9 @@ struct Sender {
     void serves(int chunks, Duration each, std::uint64_t bytes = kChunkSizeMin) {
         for (int i = 0; i < chunks; ++i) window.on_served(now = now + each, bytes);
     }
-    std::uint32_t in_a_crowd() {
+    std::optional<std::uint32_t> in_a_crowd() {
         window.on_asked(now, 3);
-        return window.bytes(now, kChunkSizeMin);
+        return window.rate(now, kChunkSizeMin);
     }
 };
 
@@ -24,22 +24,31 @@ struct Sender {
 TEST_CASE("there is a window in a crowd alone, for small chunks, and not beside a registry's bytes") {
     Sender sender;
     sender.window.on_asked(sender.now, 2);
-    CHECK(sender.window.bytes(sender.now, kChunkSizeMin) == 0);
-    CHECK(sender.in_a_crowd() == SendWindow::kBytes);
-    CHECK(sender.window.bytes(sender.now, 4 * kChunkSizeMin) == 0);
-    CHECK(sender.window.bytes(sender.now + 1s, kChunkSizeMin) == 0);
+    CHECK_FALSE(sender.window.rate(sender.now, kChunkSizeMin));
+    CHECK(sender.in_a_crowd() == 0U);
+    CHECK_FALSE(sender.window.rate(sender.now, 4 * kChunkSizeMin));
+    CHECK_FALSE(sender.window.rate(sender.now + 1s, kChunkSizeMin));
     sender.window.on_registry_bytes(sender.now);
-    CHECK(sender.in_a_crowd() == 0);
+    CHECK_FALSE(sender.in_a_crowd());
 }
 
-TEST_CASE("a node that has once sent at 34 Mbit/s has no window") {
+TEST_CASE("windows have to keep up the most that the link has carried") {
     Sender sender;
-    sender.serves(100, 32ms);
-    CHECK(sender.in_a_crowd() == SendWindow::kBytes);
-    sender.serves(64, 30ms);
-    CHECK(sender.in_a_crowd() == 0);
+    sender.serves(65, 125ms);
+    CHECK(sender.in_a_crowd() == 8 * kChunkSizeMin);
+    sender.serves(64, 62500us);
+    sender.serves(64, 250ms);
+    CHECK(sender.in_a_crowd() == 16 * kChunkSizeMin);
+}
+
+TEST_CASE("a node that has once sent at 350 Mbit/s has no window") {
+    Sender sender;
+    sender.serves(100, 3200us);
+    CHECK(sender.in_a_crowd());
+    sender.serves(64, 2900us);
+    CHECK_FALSE(sender.in_a_crowd());
     sender.serves(100, 200ms);
-    CHECK(sender.in_a_crowd() == 0);
+    CHECK_FALSE(sender.in_a_crowd());
 }
 
 TEST_CASE("a node that others crowd out does not keep its window: what it receives counts, too") {
@@ -50,10 +59,10 @@ TEST_CASE("a node that others crowd out does not keep its window: what it receiv
             if (i % one_in == 0) sender.window.on_served(sender.now, kChunkSizeMin);
         }
     };
-    relays(40ms, 1);
-    CHECK(sender.in_a_crowd() == SendWindow::kBytes);  // the two ways are not added up
-    relays(20ms, 4);
-    CHECK(sender.in_a_crowd() == 0);
+    relays(4ms, 1);
+    CHECK(sender.in_a_crowd());  // the two ways are not added up
+    relays(2ms, 4);
+    CHECK_FALSE(sender.in_a_crowd());
 }
 
 TEST_CASE("chunks that end together are no fast link") {
@@ -65,16 +74,16 @@ TEST_CASE("chunks that end together are no fast link") {
         sender.serves(1, 1ms);
     }
     SUBCASE("large ones have shared the link") { sender.serves(8, 1ms, kChunkSizeMax); }
-    CHECK(sender.in_a_crowd() == SendWindow::kBytes);
+    CHECK(sender.in_a_crowd());
 }
 
 TEST_CASE("a fast link that is seldom used loses its window after sixteen quick chunks in a row") {
     Sender sender;
     for (int i = 0; i < 100; ++i) sender.window.on_served_by_window(kChunkSizeMin, i % 16 == 0 ? 40ms : 1ms);
     for (int i = 0; i < 100; ++i) sender.window.on_served_by_window(1000, 1ms);
-    CHECK(sender.in_a_crowd() != 0);
+    CHECK(sender.in_a_crowd());
     for (int i = 0; i < 16; ++i) sender.window.on_served_by_window(kChunkSizeMin, 1ms);
-    CHECK(sender.in_a_crowd() == 0);
+    CHECK_FALSE(sender.in_a_crowd());
 }
 
 TEST_CASE("a holder sends by a window from its third downloader on") {
@@ -84,16 +93,32 @@ TEST_CASE("a holder sends by a window from its third downloader on") {
         rig.core.on_message(rig.now, node(n), wire::Interest{rig.digest}, rig.out);
         rig.core.on_message(rig.now, node(n), wire::GetChunk{n, rig.digest, rig.grid.blob_size(), n}, rig.out);
         REQUIRE(rig.all<ServeChunk>().size() == n);
-        CHECK(rig.all<ServeChunk>().back().window == (n < 3 ? 0 : SendWindow::kBytes));
+        CHECK(rig.all<ServeChunk>().back().window_rate.has_value() == (n == 3));
     }
 }
 
-TEST_CASE("a node that took a blob at 100 Mbit/s serves a crowd without a window") {
+TEST_CASE("of three downloaders each sends by a window, as their source does") {
+    // The source alone had one, and was crowded out at every downlink: 1.11 of the bound, for 1.01.
+    CoreRig rig(16);
+    rig.start();
+    rig.source(9);
+    const FetchChunk first = rig.all<FetchChunk>().front();
+    rig.arrive(first);
+    for (unsigned n = 1; n <= 2; ++n) {
+        rig.core.on_message(rig.now, node(n), wire::Interest{rig.digest}, rig.out);
+        const wire::GetChunk ask{n, rig.digest, rig.grid.blob_size(), first.chunk};
+        rig.core.on_message(rig.now, node(n), ask, rig.out);
+        REQUIRE(rig.all<ServeChunk>().size() == n);
+        CHECK(rig.all<ServeChunk>().back().window_rate.has_value() == (n == 2));
+    }
+}
+
+TEST_CASE("a node that took a blob at 1 Gbit/s serves a crowd without a window") {
     CoreRig rig(64);
     rig.start();
     rig.source(9);
     for (std::size_t i = 0; i < rig.all<FetchChunk>().size(); ++i) {
-        rig.wait(10ms);
+        rig.wait(1ms);
         rig.arrive(rig.all<FetchChunk>()[i]);
     }
     const Digest other;
@@ -101,7 +126,7 @@ TEST_CASE("a node that took a blob at 100 Mbit/s serves a crowd without a window
     for (unsigned n = 1; n <= 3; ++n) rig.core.on_message(rig.now, node(n), wire::Interest{other}, rig.out);
     rig.core.on_message(rig.now, node(3), wire::GetChunk{1, other, *rig.store.size, 0}, rig.out);
     REQUIRE(rig.all<ServeChunk>().size() == 1);
-    CHECK(rig.all<ServeChunk>().back().window == 0);
+    CHECK_FALSE(rig.all<ServeChunk>().back().window_rate);
 }
 
 }  // namespace fastreg::transfer

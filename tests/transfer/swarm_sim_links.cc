@@ -82,7 +82,7 @@ void SwarmSim::start_flow(std::size_t from, const ServeChunk& serve) {
     const auto forged = node.forged.find(serve.chunk);
     flow->version = forged != node.forged.end() ? forged->second : forged_to(node);
     flow->length = serve.length;
-    flow->in_turns = options_.window_turns && serve.window != 0;
+    flow->in_turns = options_.window_turns && serve.window_rate.has_value();
     const std::size_t to = flow->to;
     node.flows.push_back(std::move(flow));
     fill_socket(from, to);

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -42,7 +43,7 @@ struct Serve {
     std::uint64_t offset = 0;
     std::uint64_t length = 0;
     bool urgent = false;
-    std::uint32_t window = 0;  // see transfer::ServeChunk
+    std::optional<std::uint32_t> window_rate{};  // see transfer::ServeChunk
 };
 
 class Net {

@@ -83,7 +83,7 @@ void Downloads::cancel_serve(const transfer::CancelServe& action) {
 
 void Downloads::send(const transfer::ServeChunk& action, std::shared_ptr<store::File> file) {
     parts_.net.serve(Serve{action.to, action.request, action.digest, std::move(file), action.offset, action.length,
-                           action.urgent, action.window});
+                           action.urgent, action.window_rate});
 }
 
 void Downloads::refuse(const transfer::ServeChunk& action) {

@@ -201,7 +201,9 @@ bool Conn::next_output() {
 void Conn::fit_socket_to(Serving& serving) {
     if (serving.sent == 0) {
         const uv::Path path = unsent_.follow(fd_.get());
-        serving.write_size = owner_.write_size().of(loop_.now(), serving.order.window, path);
+        if (const auto rate = serving.order.window_rate) {
+            serving.write_size = owner_.write_size().of(loop_.now(), *rate, path);
+        }
         if (serving.write_size) serving.in_turns_since = loop_.now();
         serving.far = path.least_round_trip > WindowTurns::kNear;
     }

@@ -1,7 +1,9 @@
-// How much of a chunk is written at a time when its order has a window (transfer/send_window.h): that window, and more
-// on a long path. One for all connections of an io thread. A value.
+// How much of a chunk is written at a time when it goes by windows (transfer/send_window.h): two jumbo frames, and what
+// fills the path at the link's speed. So no window holds a link to the speed that it was measured to have: the next
+// measure is higher, until windows are too large or the link counts as fast. One for each io thread. A value.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 
@@ -14,24 +16,29 @@ namespace fastreg::transport::tcp {
 class WriteSize {
   public:
     /// For a chunk that begins now, in whole segments. Nothing: the kernel's own window is left to rule.
-    [[nodiscard]] std::optional<std::uint64_t> of(Instant now, std::uint32_t window, const uv::Path& path) {
+    /// `rate`: bytes a second of this node's link; 0: not known.
+    [[nodiscard]] std::optional<std::uint64_t> of(Instant now, std::uint32_t rate, const uv::Path& path) {
         // One segment alone would wait for a delayed acknowledgement. Those of loopback are larger than any window.
-        const std::uint64_t two = std::uint64_t{2} * path.segment;
-        if (two == 0 || two > window || two > uv::NarrowBuffer::kBytes) return {};
+        if (path.segment == 0 || std::uint64_t{2} * path.segment > kLeast) return {};
         // A connection that was made beside full queues looks far. While a near node takes chunks the link is not idle.
         if (path.least_round_trip <= nearest_ || now >= nearest_until_) {
             nearest_ = path.least_round_trip;
             nearest_until_ = now + kNearestFor;
         }
-        const auto bytes = static_cast<std::uint64_t>(window * (1 + seconds_of(nearest_) / seconds_of(kDoubles)));
+        double seconds = seconds_of(nearest_);
+        // But what the queue of this link cannot explain is the path's own length.
+        if (rate > 0) seconds = std::max(seconds, seconds_of(path.least_round_trip) - kQueued / rate);
+        const auto bytes = kLeast + static_cast<std::uint64_t>(seconds * std::max<double>(rate, kRateLeast));
         if (bytes > kMost) return {};
         return bytes / path.segment * path.segment;
     }
 
   private:
-    static constexpr Duration kDoubles = 5ms;  // so that one window fills any path at 30 Mbit/s
+    static constexpr std::uint64_t kLeast = uv::NarrowBuffer::kBytes;  // two jumbo frames are acknowledged at once
+    static constexpr std::uint64_t kMost = 64U << 10U;                 // a narrow socket takes no more at a time
+    static constexpr double kRateLeast = 30e6 / 8;                     // bytes a second
+    static constexpr double kQueued = 8 * kLeast;                      // bytes: a window for each upload slot
     static constexpr Duration kNearestFor = 1s;
-    static constexpr std::uint64_t kMost = 64U << 10U;  // a narrow socket takes no more at a time
 
     Duration nearest_{};
     Instant nearest_until_{};
