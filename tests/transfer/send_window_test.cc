@@ -74,7 +74,7 @@ TEST_CASE("chunks that end together are no fast link") {
         sender.serves(1, 1ms);
     }
     SUBCASE("large ones have shared the link") { sender.serves(8, 1ms, kChunkSizeMax); }
-    CHECK(sender.in_a_crowd());
+    CHECK(sender.in_a_crowd() == 0U);
 }
 
 TEST_CASE("a fast link that is seldom used loses its window after sixteen quick chunks in a row") {

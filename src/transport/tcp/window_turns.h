@@ -40,8 +40,9 @@ class WindowTurns {
     static constexpr Duration kWaitMax = 150ms;  // behind older chunks; then in the order of waiting
     static constexpr Duration kLeadMax = 160ms;  // more, behind the oldest of all; after 400 ms a sender is silent
     static constexpr Duration kHoldMax = 120ms;  // all takers that have a turn may be cut off
-    /// Takers further away hold one turn between them: three would hold a link to less than 36 Mbit/s. They wait in
-    /// line all the same, for a connection that was made beside full queues only looks far.
+    /// Takers further away hold one turn between them: three would hold a link to less than 36 Mbit/s, and only
+    /// windows of faster links grow with their path. They wait in line all the same, for a connection that was made
+    /// beside full queues only looks far.
     static constexpr Duration kNear = 12ms;
 
   private:

@@ -1,5 +1,5 @@
 // How much of a chunk is written at a time when it goes by windows (transfer/send_window.h): two jumbo frames, and what
-// fills the path at the link's speed. So no window holds a link to the speed that it was measured to have: the next
+// fills the path at the link's speed. So no round trip holds a link to the speed that it was measured to have: the next
 // measure is higher, until windows are too large or the link counts as fast. One for each io thread. A value.
 #pragma once
 
@@ -26,8 +26,8 @@ class WriteSize {
             nearest_until_ = now + kNearestFor;
         }
         double seconds = seconds_of(nearest_);
-        // But what the queue of this link cannot explain is the path's own length.
-        if (rate > 0) seconds = std::max(seconds, seconds_of(path.least_round_trip) - kQueued / rate);
+        // Queues of quicker links are short. There a taker that looks far is, and would hide how quick the link is.
+        if (rate > kRateLeast) seconds = std::max(seconds, seconds_of(path.least_round_trip) - kQueued / rate);
         const auto bytes = kLeast + static_cast<std::uint64_t>(seconds * std::max<double>(rate, kRateLeast));
         if (bytes > kMost) return {};
         return bytes / path.segment * path.segment;
@@ -37,7 +37,7 @@ class WriteSize {
     static constexpr std::uint64_t kLeast = uv::NarrowBuffer::kBytes;  // two jumbo frames are acknowledged at once
     static constexpr std::uint64_t kMost = 64U << 10U;                 // a narrow socket takes no more at a time
     static constexpr double kRateLeast = 30e6 / 8;                     // bytes a second
-    static constexpr double kQueued = 8 * kLeast;                      // bytes: a window for each upload slot
+    static constexpr double kQueued = 2 * kLeast;                      // bytes: those of the two other turns
     static constexpr Duration kNearestFor = 1s;
 
     Duration nearest_{};
