@@ -217,12 +217,13 @@ def test_a_limit_that_lets_nothing_arrive_is_refused():
 def test_a_holder_that_is_far_slower_than_the_other_is_called_slow():
     """In `peers` and in the metrics, and the quick one is not."""
     with Mesh(1, "--replicas", "1") as mesh:
-        layer = os.urandom(32 * MIB)
+        # In chunks of 256 KiB. One of 128 takes 80 ms at the least limit, and under 100 ms are put down to a busy machine.
+        layer = os.urandom(129 * MIB)
         path = f"/v2/a/b/blobs/{mesh[1].push_blob('a/b', layer)}"
         slow = mesh.add("--upload-limit", "1MiB")
         mesh.settle()
         equal(slow.get(path).status, 200, "a second copy")
-        puller = mesh.add("--download-limit", "16MiB")
+        puller = mesh.add("--download-limit", "64MiB")
         mesh.settle()
         check(puller.get(path).body == layer, "the bytes")
         equal([peer["name"] for peer in puller.peers() if peer["slow"]], ["node2"], "who is called slow")
