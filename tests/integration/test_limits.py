@@ -217,7 +217,7 @@ def test_a_limit_that_lets_nothing_arrive_is_refused():
 def test_a_holder_that_is_far_slower_than_the_other_is_called_slow():
     """In `peers` and in the metrics, and the quick one is not."""
     with Mesh(1, "--replicas", "1") as mesh:
-        # In chunks of 256 KiB. One of 128 takes 80 ms at the least limit, and under 100 ms are put down to a busy machine.
+        # Chunks of 256 KiB. One of 128 takes 80 ms at the least limit; under 100 are put down to a busy machine.
         layer = os.urandom(129 * MIB)
         path = f"/v2/a/b/blobs/{mesh[1].push_blob('a/b', layer)}"
         slow = mesh.add("--upload-limit", "1MiB")
