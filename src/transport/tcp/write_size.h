@@ -26,7 +26,7 @@ class WriteSize {
             nearest_until_ = now + kNearestFor;
         }
         double seconds = seconds_of(nearest_);
-        // Queues of quicker links are short. There a taker that looks far is, and would hide how quick the link is.
+        // Quicker links have short queues: their far takers really are far, and a small window would hide the speed.
         if (rate > kRateLeast) seconds = std::max(seconds, seconds_of(path.least_round_trip) - kQueued / rate);
         const auto bytes = kLeast + static_cast<std::uint64_t>(seconds * std::max<double>(rate, kRateLeast));
         if (bytes > kMost) return {};
