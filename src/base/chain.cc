@@ -5,12 +5,27 @@
 #include <openssl/sha.h>
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 #include <variant>
+
+#include "base/multi_buffer.h"
 
 namespace fastreg {
 
 namespace {
+
+using multi_buffer::kMidstatesBytes;
+using multi_buffer::kRunBytes;
+using multi_buffer::kSpanBytes;
+using multi_buffer::midstates_size;
+static_assert(kChunkSizeMin % kSpanBytes == 0);
+
+/// Without those of a last span that is not whole in so many bytes.
+Bytes of_whole_spans(Bytes midstates, std::uint64_t bytes) {
+    midstates.resize(std::min(midstates.size(), midstates_size(bytes)));
+    return midstates;
+}
 
 /// SHA-2 that can be left and entered at any multiple of its block size.
 template <class Context, auto init, auto fold, auto final>
@@ -36,10 +51,10 @@ class OpenHash {
     void update(ByteView data) { fold(&context_, data.data(), data.size()); }
 
     /// The state words, at a multiple of the block size.
-    void leave(Bytes& out) const {
+    void leave(auto out) const {
         for (const Word word : context_.h) {
             for (std::size_t i = sizeof(Word); i > 0; --i) {
-                out.push_back(static_cast<std::byte>(word >> (8 * (i - 1))));
+                *out++ = static_cast<std::byte>(word >> (8 * (i - 1)));
             }
         }
     }
@@ -67,7 +82,18 @@ class OpenSha {
     void update(ByteView data) {
         std::visit([&](auto& hash) { hash.update(data); }, hash_);
     }
-    void leave(Bytes& out) const {
+    /// Bytes that begin `at` bytes behind the begin of a span; the midstates among them are added to `midstates`.
+    void update(ByteView data, std::uint64_t at, Bytes& midstates) {
+        while (!data.empty()) {
+            const ByteView piece = data.first(std::min<std::size_t>(data.size(), kRunBytes - at % kRunBytes));
+            update(piece);
+            at += piece.size();
+            data = data.subspan(piece.size());
+            if (at % kRunBytes == 0 && at % kSpanBytes != 0) leave(std::back_inserter(midstates));
+        }
+    }
+    /// `out`: an iterator that takes link_size() bytes.
+    void leave(auto out) const {
         std::visit([&](const auto& hash) { hash.leave(out); }, hash_);
     }
     [[nodiscard]] Digest finish() {
@@ -105,15 +131,32 @@ ByteView Chain::state_before(ChunkIndex i) const {
 
 struct ChunkHasher::State {
     Digest digest;
+    std::uint64_t offset;  // in the blob
     std::uint64_t size;
     bool last;
     OpenSha sha;
     std::uint64_t fed = 0;
+    std::uint64_t fed_by_midstates = 0;
+    Bytes midstates{};
+
+    /// The first run starts from the true state. If each ends where the next one starts, so do all the others.
+    [[nodiscard]] bool feed_side_by_side(ByteView span, ByteView claimed) {
+        multi_buffer::States states{};
+        sha.leave(states.begin());
+        std::ranges::copy(claimed, states.begin() + multi_buffer::kStateBytes);
+        multi_buffer::compress(states, span);
+        if (!std::ranges::equal(ByteView(states).first(kMidstatesBytes), claimed)) return false;
+        midstates.insert(midstates.end(), claimed.begin(), claimed.end());
+        fed += kSpanBytes;
+        fed_by_midstates += kSpanBytes;
+        sha.enter(ByteView(states).last(multi_buffer::kStateBytes), offset + fed);
+        return true;
+    }
 };
 
 ChunkHasher::ChunkHasher(const Digest& digest, const ChunkGrid& grid, ChunkIndex index,
                          ByteView start)
-    : state_(new State{digest, grid.size_of(index), grid.is_last(index), OpenSha(digest.alg)}) {
+    : state_(new State{digest, grid.offset_of(index), grid.size_of(index), grid.is_last(index), OpenSha(digest.alg)}) {
     if (index == 0) return;
     FR_ASSERT(start.size() == link_size(digest.alg));
     state_->sha.enter(start, grid.offset_of(index));
@@ -126,6 +169,27 @@ ChunkHasher& ChunkHasher::operator=(ChunkHasher&&) noexcept = default;
 void ChunkHasher::update(ByteView data) {
     state_->fed += data.size();
     if (state_->fed <= state_->size) state_->sha.update(data);  // too much is wrong whatever it is
+}
+
+void ChunkHasher::update(ByteView data, ByteView claimed) {
+    State& s = *state_;
+    if (s.digest.alg != HashAlg::sha256 || s.fed + data.size() > s.size) return update(data);
+    s.midstates.reserve(midstates_size(s.size));
+    while (s.fed % kSpanBytes == 0 && data.size() >= kSpanBytes && claimed.size() >= kMidstatesBytes &&
+           s.feed_side_by_side(data.first(kSpanBytes), claimed.first(kMidstatesBytes))) {
+        data = data.subspan(kSpanBytes);
+        claimed = claimed.subspan(kMidstatesBytes);
+    }
+    s.sha.update(data, s.fed, s.midstates);
+    s.fed += data.size();
+}
+
+Bytes ChunkHasher::take_midstates() {
+    return of_whole_spans(std::move(state_->midstates), state_->size);
+}
+
+std::uint64_t ChunkHasher::fed_by_midstates() const {
+    return state_->fed_by_midstates;
 }
 
 std::uint64_t ChunkHasher::fed() const {
@@ -142,7 +206,7 @@ Bytes ChunkHasher::reached() const {
     FR_ASSERT(state_->fed == state_->size && !state_->last);
     Bytes link;
     link.reserve(64);
-    state_->sha.leave(link);
+    state_->sha.leave(std::back_inserter(link));
     return link;
 }
 
@@ -154,13 +218,15 @@ bool chunk_holds(const Digest& digest, const ChunkGrid& grid, const Chain& chain
 }
 
 struct ChainBuilder::State {
-    explicit State(HashAlg a) : alg(a), sha(a) {}
+    State(HashAlg a, std::uint64_t noted) : alg(a), midstates_until(a == HashAlg::sha256 ? noted : 0), sha(a) {}
 
     HashAlg alg;
+    std::uint64_t midstates_until;
     OpenSha sha;
     std::uint64_t size = 0;
     std::uint64_t spacing = kChunkSizeMin;  // of the links kept; follows the grid of `size`
     Bytes links;
+    Bytes midstates;
 
     void drop_every_other_link() {
         const std::size_t width = link_size(alg);
@@ -174,7 +240,10 @@ struct ChainBuilder::State {
     }
 };
 
-ChainBuilder::ChainBuilder(HashAlg alg) : state_(std::make_unique<State>(alg)) {}
+ChainBuilder::ChainBuilder(HashAlg alg, std::uint64_t midstates_until)
+    : state_(std::make_unique<State>(alg, midstates_until)) {
+    FR_ASSERT(midstates_until % kChunkSizeMax == 0);  // so no piece lies on both sides of it
+}
 ChainBuilder::~ChainBuilder() = default;
 ChainBuilder::ChainBuilder(ChainBuilder&&) noexcept = default;
 ChainBuilder& ChainBuilder::operator=(ChainBuilder&&) noexcept = default;
@@ -184,10 +253,10 @@ void ChainBuilder::update(ByteView data) {
     while (!data.empty()) {
         const auto room = s.spacing - s.size % s.spacing;
         const ByteView piece = data.first(std::min<std::size_t>(data.size(), room));
-        s.sha.update(piece);
+        s.size < s.midstates_until ? s.sha.update(piece, s.size, s.midstates) : s.sha.update(piece);
         s.size += piece.size();
         data = data.subspan(piece.size());
-        if (piece.size() == room) s.sha.leave(s.links);
+        if (piece.size() == room) s.sha.leave(std::back_inserter(s.links));
         if (s.spacing < chunk_size_for(s.size)) s.drop_every_other_link();
     }
 }
@@ -201,7 +270,7 @@ ChainBuilder::Result ChainBuilder::finish() {
     const ChunkGrid grid(s.size);
     s.links.resize((std::size_t{grid.count()} - 1) * link_size(s.alg));  // a link at the very end
     auto chain = Chain::from_bytes(s.alg, grid, std::move(s.links));
-    return {s.sha.finish(), grid, *std::move(chain)};
+    return {s.sha.finish(), grid, *std::move(chain), of_whole_spans(std::move(s.midstates), s.size)};
 }
 
 }  // namespace fastreg

@@ -47,6 +47,13 @@ class ChunkHasher {
     ChunkHasher& operator=(ChunkHasher&&) noexcept;
 
     void update(ByteView data);
+    /// The same, but faster where `claimed` are the midstates of the spans that `data` begins with (multi_buffer.h).
+    /// They may be anything: those that do not hold change no result, and cost one span's time side by side.
+    void update(ByteView data, ByteView claimed);
+    /// Of the chunk's whole spans, as these bytes have them, if all came by the update() above; none for sha512.
+    [[nodiscard]] Bytes take_midstates();
+    /// Bytes that were hashed side by side.
+    [[nodiscard]] std::uint64_t fed_by_midstates() const;
     /// Bytes fed so far.
     [[nodiscard]] std::uint64_t fed() const;
     /// True when the whole chunk was fed and it ends at `end` = S_(i+1), or, for the last chunk,
@@ -70,7 +77,8 @@ class ChunkHasher {
 /// 1,025 until the blob passes 4 GiB (every other one is dropped when the grid grows coarser).
 class ChainBuilder {
   public:
-    explicit ChainBuilder(HashAlg alg = HashAlg::sha256);
+    /// It keeps the midstates (multi_buffer.h) of the first `midstates_until` bytes, a multiple of kChunkSizeMax.
+    explicit ChainBuilder(HashAlg alg = HashAlg::sha256, std::uint64_t midstates_until = 0);
     ~ChainBuilder();
     ChainBuilder(ChainBuilder&&) noexcept;
     ChainBuilder& operator=(ChainBuilder&&) noexcept;
@@ -82,6 +90,7 @@ class ChainBuilder {
         Digest digest;
         ChunkGrid grid;
         Chain chain;
+        Bytes midstates{};  // of whole spans; none for sha512
     };
     /// Call once.
     [[nodiscard]] Result finish();

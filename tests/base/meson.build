@@ -6,6 +6,7 @@ test('base', executable(
   'hash_test.cc',
   'log_test.cc',
   'metrics_test.cc',
+  'multi_buffer_test.cc',
   'owner_table_test.cc',
   'owners_test.cc',
   'pacer_test.cc',
