@@ -30,6 +30,8 @@ class ChunkSink {
     /// nothing.
     virtual void on_block(std::uint64_t offset_in_chunk, Block block,
                           std::optional<Xxh128> checksum) = 0;
+    /// Just before on_block(), if the sender claims any for that piece (base/multi_buffer.h).
+    virtual void on_midstates(Bytes /*claimed*/) {}
 };
 
 /// A readable file that outlives every serve of it. pread-able and sendfile-able from any thread.
@@ -65,6 +67,8 @@ struct ServeOrder {
     bool urgent = false;
     /// It goes by windows that keep up so many bytes a second; 0: the link's speed is not known. For TCP alone.
     std::optional<std::uint32_t> window_rate{};
+    /// Of all whole spans of the chunk, or none (base/multi_buffer.h). For TCP alone.
+    Bytes midstates{};
 };
 
 enum class FetchEnd : std::uint8_t {

@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "base/multi_buffer.h"
 #include "wire/pack.h"
 
 namespace fastreg::wire {
@@ -31,6 +32,7 @@ enum Key : int {
     kPlace = 17,
     kNewcomer = 18,
     kStalled = 19,
+    kMidstates = 20,
 };
 
 constexpr std::uint64_t kLinksMax = std::uint64_t{kChunkCountMax} * 64;
@@ -68,6 +70,7 @@ struct TransferEncoder {
         w.put(kOffset, std::uint64_t{m.offset}).put(kLength, std::uint64_t{m.length});
         w.put(kTotal, std::uint64_t{m.total});
         if (m.checksum) w.put_bytes(kChecksum, checksum_bytes(*m.checksum));
+        if (!m.midstates.empty()) w.put_bytes(kMidstates, m.midstates);
         return frame(TransferType::data, m.request, w);
     }
     Frame operator()(const Cancel& m) const {
@@ -204,6 +207,8 @@ Data read_data(MapReader& r, RequestId request) {
     m.total = number32(r, kTotal, kChunkSizeMax);
     if (std::uint64_t{m.offset} + m.length > m.total) r.reject("piece ends beyond its chunk");
     if (m.length == 0 && m.total != 0) r.reject("empty piece");
+    const ByteView midstates = r.bytes(kMidstates, multi_buffer::midstates_size(m.length));
+    m.midstates.assign(midstates.begin(), midstates.end());
     if (r.has(kChecksum)) {
         const ByteView raw = r.bytes(kChecksum, 16);
         if (raw.size() == 16) {

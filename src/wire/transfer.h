@@ -66,6 +66,7 @@ struct Data {
     std::uint32_t length = 0;  // <= kDataPieceMax
     std::uint32_t total = 0;   // bytes of the whole chunk
     std::optional<Xxh128> checksum;  // XXH3-128 of the bytes behind this frame; proves nothing
+    Bytes midstates{};  // of the whole spans of these bytes, or none (base/multi_buffer.h); a claim
     bool operator==(const Data&) const = default;
 };
 

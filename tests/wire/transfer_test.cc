@@ -53,6 +53,7 @@ TEST_CASE("every transfer message comes back as it was sent") {
     comes_back(GetChunk{.request = 7, .digest = some_digest(), .size = kSize, .stalled = true});
     comes_back(Data{7, 256U << 10U, 1000, (256U << 10U) + 1000, std::nullopt});
     comes_back(Data{7, 0, 1000, 1000, Xxh128{1, 0xfedcba9876543210ULL}});
+    comes_back(Data{7, 0, kDataPieceMax, kDataPieceMax, std::nullopt, Bytes(448, std::byte{3})});
     comes_back(Data{7, 0, 0, 0, Xxh128{1, 2}});
     comes_back(Cancel{9});
     comes_back(Busy{7, some_digest(), {seed_node(1), seed_node(2), seed_node(3)}});
@@ -101,6 +102,7 @@ TEST_CASE("what cannot be true is refused") {
     CHECK(refused(Data{1, 0, kDataPieceMax + 1, kDataPieceMax + 1, std::nullopt}));
     CHECK(refused(Data{1, 5, 0, 10, std::nullopt}));
     CHECK(refused(Data{0, 0, 1, 1, std::nullopt}));
+    CHECK(refused(Data{1, 0, kDataPieceMax - 1, kDataPieceMax, std::nullopt, Bytes(225)}));  // one span's are 224
     CHECK(refused(Cancel{0}));
     CHECK(refused(NotHere{0, some_digest(), false}));
     CHECK(refused(Busy{1, some_digest(), std::vector<NodeId>(kTryMax + 1)}));

@@ -122,7 +122,7 @@ void Conn::on_frame(const wire::Frame& frame) {
     }
     auto message = wire::decode_transfer(frame);
     if (!message) return protocol_error(message.error().what);
-    if (const auto* data = std::get_if<wire::Data>(&*message)) return on_data(*data);
+    if (auto* data = std::get_if<wire::Data>(&*message)) return on_data(std::move(*data));
     if (const auto* get = std::get_if<wire::GetChunk>(&*message)) return on_request(*get);
     RequestId ended = 0;
     FetchEnd how = FetchEnd::busy;
@@ -150,7 +150,7 @@ void Conn::on_request(const wire::GetChunk& get) {
     owner_.on_message(*this, get);
 }
 
-void Conn::on_data(const wire::Data& data) {
+void Conn::on_data(wire::Data data) {
     if (data.length > wire::kDataPieceMax || data.offset > data.total ||
         data.length > data.total - data.offset) {
         return protocol_error("a piece of a chunk outside its chunk");
@@ -166,10 +166,10 @@ void Conn::on_data(const wire::Data& data) {
         return protocol_error("a piece of a chunk out of its order or of another size");
     }
     body_.active = true;
-    body_.head = data;
     body_.request = found == fetches_.end() ? 0 : data.request;
     body_.got = 0;
     body_.needs_block = body_.request != 0 && data.length > 0;
+    body_.head = std::move(data);
     if (body_.needs_block && !take_block()) return;
     copy_rest_to_body();
 }
@@ -265,6 +265,7 @@ void Conn::end_body() {
     fetch.received += body_.head.length;
     report_progress(true);
     if (block) block.set_filled(body_.head.length);
+    if (!body_.head.midstates.empty()) fetch.order.sink->on_midstates(std::move(body_.head.midstates));
     fetch.order.sink->on_block(body_.head.offset, std::move(block), body_.head.checksum);
     if (fetch.received == fetch.total) end_fetch(request, FetchEnd::all_sent_to_sink);
 }

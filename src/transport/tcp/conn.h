@@ -140,7 +140,7 @@ class Conn final : public uv::PollHandler {
     void wake_at(std::size_t bytes);
     void read_frames();
     void on_frame(const wire::Frame& frame);
-    void on_data(const wire::Data& data);
+    void on_data(wire::Data data);
     void on_request(const wire::GetChunk& get);
     [[nodiscard]] bool take_block();
     void copy_rest_to_body();

@@ -7,6 +7,7 @@
 #include <cstring>
 #include <utility>
 
+#include "base/multi_buffer.h"
 #include "transport/tcp/conn.h"
 #include "uv/loop.h"
 
@@ -19,6 +20,15 @@ constexpr std::uint64_t kSendBudget = 1U << 20U;
 /// Frames waiting on a peer that does not read; more and the link is not worth keeping.
 constexpr std::size_t kMessagesBytesMax = 4U << 20U;
 constexpr std::size_t kMessagesMax = 8192;
+
+/// Of the piece that begins `at` bytes into the chunk.
+Bytes midstates_of(const ServeOrder& order, std::uint64_t at, std::uint64_t length) {
+    using multi_buffer::midstates_size;
+    static_assert(wire::kDataPieceMax % multi_buffer::kSpanBytes == 0);
+    if (order.midstates.size() != midstates_size(order.length)) return {};
+    const ByteView those = ByteView(order.midstates).subspan(midstates_size(at), midstates_size(length));
+    return {those.begin(), those.end()};
+}
 
 }  // namespace
 
@@ -190,7 +200,8 @@ bool Conn::next_output() {
         out_ = wire::encode(wire::Data{.request = order.request,
                                        .offset = static_cast<std::uint32_t>(serving->sent),
                                        .length = static_cast<std::uint32_t>(length),
-                                       .total = static_cast<std::uint32_t>(order.length)});
+                                       .total = static_cast<std::uint32_t>(order.length),
+                                       .midstates = midstates_of(order, serving->sent, length)});
         piece_left_ = length;
         current_ = std::move(serving);
         return true;
