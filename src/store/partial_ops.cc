@@ -57,7 +57,8 @@ std::optional<PartialOps::Landed> PartialOps::end(ChunkLanding& landing,
     }
     landing.owns_chunk_ = false;
     landing.aside_.reset();
-    return Landed{outcome, wrote};
+    if (!wrote) return Landed{outcome};
+    return Landed{outcome, true, landing.hasher_.take_midstates(), landing.hasher_.fed_by_midstates()};
 }
 
 std::optional<PartialOps::Landed> PartialOps::end(ChunkLanding& landing, const Error& why) {
@@ -72,11 +73,9 @@ void PartialOps::tidy(Partial& partial, ChunkIndex chunk) {
 std::optional<PartialOps::Landed> PartialOps::land(Fs& fs,
                                                    const Layout& layout,
                                                    ChunkLanding& landing,
-                                                   std::uint64_t offset,
-                                                   ByteView data,
-                                                   bool may_change,
-                                                   const std::optional<Xxh128>& checksum,
+                                                   const Piece& piece,
                                                    std::uint64_t aside) {
+    const auto& [offset, data, may_change, checksum, midstates] = piece;
     if (landing.ended_) return std::nullopt;
     if (landing.trial_) return try_only(landing, offset, data);
     Partial& partial = *landing.partial_;
@@ -103,6 +102,8 @@ std::optional<PartialOps::Landed> PartialOps::land(Fs& fs,
         if (const auto status = hash_stored(landing, offset, data.size()); !status) {
             return end(landing, status.error());
         }
+    } else if (midstates) {
+        landing.hasher_.update(data, *midstates);
     } else {
         landing.hasher_.update(data);
     }

@@ -14,19 +14,25 @@ class PartialOps {
     struct Landed {
         ChunkOutcome outcome;
         bool wrote = false;  // false: stored, but by another landing
+        Bytes midstates{};   // of what it wrote
+        std::uint64_t multi_buffer_bytes = 0;
+    };
+    /// The next bytes of a chunk.
+    struct Piece {
+        std::uint64_t offset;
+        ByteView data;
+        bool may_change;  // a peer may write into `data` even now, so that only what the file holds can be checked
+        std::optional<Xxh128> checksum;
+        std::optional<ByteView> midstates;  // as claimed, maybe none; nothing: multi-buffer hashing is off
     };
 
     // On the lane of the chunk.
     /// Nothing while the chunk is not whole, or when its landing ended before. `aside` numbers the file in `layout`
-    /// where the bytes wait if another landing of this chunk came first. `may_change`: a peer may write into `data`
-    /// even now, so that only what the file holds can be checked.
+    /// where the bytes wait if another landing of this chunk came first.
     [[nodiscard]] static std::optional<Landed> land(Fs& fs,
                                                     const Layout& layout,
                                                     ChunkLanding& landing,
-                                                    std::uint64_t offset,
-                                                    ByteView data,
-                                                    bool may_change,
-                                                    const std::optional<Xxh128>& checksum,
+                                                    const Piece& piece,
                                                     std::uint64_t aside);
 
     /// Of one that passes through: gives back the memory of a chunk that nobody is landing.

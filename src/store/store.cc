@@ -92,8 +92,12 @@ void Store::land(std::shared_ptr<ChunkLanding> landing,
                  std::uint64_t offset_in_chunk,
                  Block block,
                  std::optional<Xxh128> checksum,
-                 std::function<void(ChunkOutcome)> done) {
-    impl_->land(std::move(landing), offset_in_chunk, std::move(block), checksum, std::move(done));
+                 std::function<void(ChunkOutcome)> done,
+                 Bytes midstates) {
+    impl_->land(std::move(landing), offset_in_chunk, std::move(block), checksum, std::move(done), std::move(midstates));
+}
+Bytes Store::midstates(const Digest& digest, std::uint64_t offset) {
+    return impl_->recent_midstates.of(digest, offset);
 }
 void Store::tidy(std::shared_ptr<Partial> partial, ChunkIndex chunk) {
     impl_->tidy(std::move(partial), chunk);

@@ -42,6 +42,8 @@ struct Options {
     Duration scrub_every = Duration{0};
     /// Bytes a second that this may read.
     std::uint64_t scrub_rate = 16ULL << 20U;
+    /// Chunks are hashed by their senders' midstates, and theirs are kept for midstates() (base/multi_buffer.h).
+    bool multi_buffer = false;
     /// Simulators give their own; empty means the system's generator and clock.
     std::function<void(std::span<std::byte>)> random;
     std::function<std::uint64_t()> wall_ms;
@@ -63,6 +65,7 @@ struct Totals {
     std::uint64_t unverified = 0;  // complete files that are hashed before their first use
     std::uint64_t free_bytes = 0;  // of the file system, when last looked
     std::uint64_t withdrawn = 0;   // blobs found bad since the start
+    std::uint64_t multi_buffer_bytes = 0;  // of chunks that were hashed so, since the start
     [[nodiscard]] std::uint64_t used_bytes() const {
         return blob_bytes + partial_bytes + upload_bytes;
     }
@@ -172,12 +175,16 @@ class Store {
     /// come in order; `block` must be memory that no peer can write to. `checksum`, if the sender gave
     /// one, is of this block alone, and a block that differs is not written. `done` is called once a
     /// landing: at its end or at its first failure; blocks after that are dropped and their `done` is not
-    /// called. A chunk that is verified already answers `stored` and is not written again.
+    /// called. A chunk that is verified already answers `stored` and is not written again. `midstates`: what the
+    /// sender claims of this block.
     void land(std::shared_ptr<ChunkLanding> landing,
               std::uint64_t offset_in_chunk,
               Block block,
               std::optional<Xxh128> checksum,
-              std::function<void(ChunkOutcome)> done);
+              std::function<void(ChunkOutcome)> done,
+              Bytes midstates = {});
+    /// Of the chunk that begins so many bytes into the blob, if it came lately; else none.
+    [[nodiscard]] Bytes midstates(const Digest& digest, std::uint64_t offset);
     /// A landing in a partial that passes through was given up: the memory of what arrived comes back, unless another
     /// landing of the chunk is under way.
     void tidy(std::shared_ptr<Partial> partial, ChunkIndex chunk);

@@ -16,6 +16,7 @@
 #include "store/digest_gate.h"
 #include "store/index_queue.h"
 #include "store/partial_ops.h"
+#include "store/recent_midstates.h"
 #include "store/store.h"
 
 namespace fastreg::store {
@@ -32,7 +33,8 @@ class Store::Impl : public std::enable_shared_from_this<Impl> {
               std::uint64_t offset,
               Block block,
               std::optional<Xxh128> checksum,
-              std::function<void(ChunkOutcome)> done);
+              std::function<void(ChunkOutcome)> done,
+              Bytes midstates);
     void tidy(std::shared_ptr<Partial> partial, ChunkIndex chunk);
     void revoke(std::shared_ptr<Partial> partial,
                 const ChunkMap& wrong,
@@ -95,6 +97,8 @@ class Store::Impl : public std::enable_shared_from_this<Impl> {
         }
     };
     std::map<Digest, Slot> slots;
+    RecentMidstates recent_midstates;
+    std::uint64_t multi_buffer_bytes = 0;
     std::vector<UnlinkedBlob> unlinked;  // of the run before, if it ended in order
     Instant next_deadline = {0};
 

@@ -115,13 +115,15 @@ void Store::Impl::land(std::shared_ptr<ChunkLanding> landing,
                        std::uint64_t offset,
                        Block block,
                        std::optional<Xxh128> checksum,
-                       std::function<void(ChunkOutcome)> done) {
+                       std::function<void(ChunkOutcome)> done,
+                       Bytes midstates) {
     const auto lane = lane_of(landing->partial()->digest()) + landing->index();
     on_disk(
         lane,
-        [shared = shared, landing, offset, block = std::move(block), checksum, aside = ++asides_] {
-            return PartialOps::land(shared->fs, shared->layout, *landing, offset, block.filled(), block.may_change(),
-                                    checksum, aside);
+        [shared = shared, landing, offset, block = std::move(block), checksum, aside = ++asides_,
+         midstates = options_.multi_buffer ? std::optional(std::move(midstates)) : std::nullopt] {
+            const PartialOps::Piece piece{offset, block.filled(), block.may_change(), checksum, midstates};
+            return PartialOps::land(shared->fs, shared->layout, *landing, piece, aside);
         },
         [this, landing, done = std::move(done)](std::optional<PartialOps::Landed> landed) {
             if (!landed) return;
@@ -133,6 +135,11 @@ void Store::Impl::land(std::shared_ptr<ChunkLanding> landing,
                                                        : PartialOps::record(*landing, landed->wrote);
             }
             const auto& partial = *landing->partial();
+            if (outcome == ChunkOutcome::stored) {
+                recent_midstates.put(partial.digest(), partial.grid().offset_of(landing->index()),
+                                     std::move(landed->midstates));
+                multi_buffer_bytes += landed->multi_buffer_bytes;
+            }
             const auto slot = slots.find(partial.digest());
             if (outcome == ChunkOutcome::stored && slot != slots.end() &&
                 slot->second.open == landing->partial()) {

@@ -117,6 +117,7 @@ Totals Store::Impl::totals() const {
     totals.unverified = unverified_.size();
     totals.free_bytes = free_bytes_;
     totals.withdrawn = withdrawn_;
+    totals.multi_buffer_bytes = multi_buffer_bytes;
     return totals;
 }
 

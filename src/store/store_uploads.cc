@@ -12,12 +12,13 @@ void Store::Impl::begin_upload(Answer<std::shared_ptr<UploadFile>> done, HashAlg
     options_.random(salt);
     std::uint64_t lane = 0;
     std::memcpy(&lane, salt.data(), sizeof lane);
+    const std::uint64_t midstates_until = options_.multi_buffer ? RecentMidstates::kUploadBytes : 0;
     on_disk(
         lane,
-        [shared = shared, path = temporary("upload"), lane,
-         alg]() -> Result<std::shared_ptr<UploadFile>> {
+        [shared = shared, path = temporary("upload"), lane, alg,
+         midstates_until]() -> Result<std::shared_ptr<UploadFile>> {
             FR_TRY_ASSIGN(std::shared_ptr<File> file, shared->fs.open(path, OpenMode::create_new));
-            return std::make_shared<UploadFile>(path, lane, std::move(file), alg);
+            return std::make_shared<UploadFile>(path, lane, std::move(file), ChainBuilder(alg, midstates_until));
         },
         [this, done = std::move(done)](Result<std::shared_ptr<UploadFile>> upload) {
             if (upload) {
@@ -149,6 +150,7 @@ void Store::Impl::commit_upload(std::shared_ptr<UploadFile> upload,
                 done(tl::unexpected<Error>(hashed.error()));
                 return;
             }
+            recent_midstates.put_blob(expected, hashed->grid, hashed->midstates);
             const ByteView links = hashed->chain.bytes();
             Placing placing{expected, hashed->grid.blob_size(), UploadOps::path(*upload),
                             upload->file(), Bytes(links.begin(), links.end()), pushed, durability};

@@ -13,7 +13,7 @@ namespace fastreg::store {
 
 class UploadFile {
   public:
-    UploadFile(std::string path, std::uint64_t lane, std::shared_ptr<File> file, HashAlg alg);
+    UploadFile(std::string path, std::uint64_t lane, std::shared_ptr<File> file, ChainBuilder builder);
 
     /// Loop thread. Bytes that are written; what a client may be told has arrived.
     [[nodiscard]] std::uint64_t size() const { return written_; }

@@ -13,8 +13,8 @@ constexpr std::size_t kRehashBytes = 1U << 20U;
 UploadFile::UploadFile(std::string path,
                        std::uint64_t lane,
                        std::shared_ptr<File> file,
-                       HashAlg alg)
-    : path_(std::move(path)), lane_(lane), file_(std::move(file)), builder_(ChainBuilder(alg)) {}
+                       ChainBuilder builder)
+    : path_(std::move(path)), lane_(lane), file_(std::move(file)), builder_(std::move(builder)) {}
 
 Status UploadOps::append(FreeSpace& free_space,
                          UploadFile& upload,
