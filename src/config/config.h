@@ -20,6 +20,7 @@ namespace fastreg::config {
 
 /// A door that is shut unless the configuration opens it.
 enum class Gate : std::uint8_t { deny, allow };
+enum class When : std::uint8_t { automatic, always, never };
 
 /// Whether links between nodes go through TLS: never, when both ends can, or not without.
 enum class Tls : std::uint8_t { off, prefer, require };
@@ -68,6 +69,7 @@ struct Store {
     Duration scrub_every = 720h;                 // each blob is read back once in so long; 0: never
     std::uint64_t scrub_rate = 16ULL << 20U;     // bytes a second that this may read
     std::uint64_t pass_memory = 128ULL << 20U;  // for blobs that there is no room to keep
+    When multi_buffer_hash = When::automatic;   // automatic: where the processor gains by it
 
     bool operator==(const Store&) const = default;
     [[nodiscard]] std::uint64_t min_free_of(std::uint64_t file_system_bytes) const;

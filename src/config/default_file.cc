@@ -56,6 +56,7 @@ std::string remark(const Key& key) {
         if (limits.front() == 'a') limits.front() = 'A';
         out += (limits.front() == 'A' ? " " : " From ") + limits + ".";
     }
+    if (key.type == Type::when) out += " One of auto, always, never.";
     if (key.type == Type::gate) out += " One of allow, deny.";
     if (key.type == Type::tls) out += " One of off, prefer, require.";
     if (key.type == Type::log_format) out += " One of text, json.";

@@ -221,6 +221,10 @@ const std::array kKeys{
         "Memory through which blobs pass from peers to clients while there is no room to keep them, up to "
         "16MiB a client; when it is used up, further clients are answered 503.",
         FR_AT(store.pass_memory)},
+    Key{"store.multi-buffer-hash", Type::when, "auto|always|never", "auto", 0, 0, kRestart,
+        "Check the chunks of peers in eight parts side by side, and send what peers need for that: 0.2 % more bytes. "
+        "auto: on processors with AVX2 and without SHA instructions, where it is three to six times as fast.",
+        FR_AT(store.multi_buffer_hash)},
 
     Key{"admin.listen", Type::endpoint, "ADDR:PORT", "", 0, 0, kRestart,
         "Metrics and status over TCP, for whoever reaches it; it changes nothing. Empty: only the unix "

@@ -21,6 +21,7 @@ enum class Type : std::uint8_t {
     boolean,    // true, false
     gate,       // allow, deny
     tls,        // off, prefer, require
+    when,       // auto, always, never
     endpoint,   // HOST:PORT
     endpoints,  // a list of HOST:PORT
     address,    // a numeric address without a port
@@ -35,7 +36,7 @@ enum class Type : std::uint8_t {
 
 /// Reaches the field of a key. One alternative a C++ type.
 using Field = std::variant<std::string& (*)(Config&), bool& (*)(Config&), Gate& (*)(Config&), Tls& (*)(Config&),
-                           Endpoint& (*)(Config&), std::vector<Endpoint>& (*)(Config&),
+                           When& (*)(Config&), Endpoint& (*)(Config&), std::vector<Endpoint>& (*)(Config&),
                            std::uint64_t& (*)(Config&), Share& (*)(Config&),
                            Duration& (*)(Config&), log::Level& (*)(Config&),
                            log::Format& (*)(Config&)>;

@@ -25,6 +25,7 @@ constexpr Names<log::Format, 2> kFormats{
     {{"text", log::Format::text}, {"json", log::Format::json}}};
 constexpr Names<Gate, 2> kGates{{{"allow", Gate::allow}, {"deny", Gate::deny}}};
 constexpr Names<Tls, 3> kTls{{{"off", Tls::off}, {"prefer", Tls::prefer}, {"require", Tls::require}}};
+constexpr Names<When, 3> kWhens{{{"auto", When::automatic}, {"always", When::always}, {"never", When::never}}};
 constexpr Names<bool, 2> kBooleans{{{"true", true}, {"false", false}}};
 
 std::string quoted(std::string_view text) { return "'" + std::string(text.substr(0, 200)) + "'"; }
@@ -205,6 +206,8 @@ Status assign(const Key& key, std::string_view text, Config& config) {
                 return pick(kGates, text, field);
             } else if constexpr (std::is_same_v<T, Tls>) {
                 return pick(kTls, text, field);
+            } else if constexpr (std::is_same_v<T, When>) {
+                return pick(kWhens, text, field);
             } else if constexpr (std::is_same_v<T, Endpoint>) {
                 return assign_listen(key, text, field);
             } else if constexpr (std::is_same_v<T, std::vector<Endpoint>>) {
@@ -232,6 +235,7 @@ std::string print(const Key& key, const Config& config) {
         [](const bool& flag) { return name_in(kBooleans, flag); },
         [](const Gate& gate) { return name_in(kGates, gate); },
         [](const Tls& tls) { return name_in(kTls, tls); },
+        [](const When& when) { return name_in(kWhens, when); },
         [](const Endpoint& endpoint) { return endpoint.str(); },
         [](const std::vector<Endpoint>& list) {
             std::string all;

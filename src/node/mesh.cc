@@ -1,5 +1,7 @@
 #include "node/mesh.h"
 
+#include <utility>
+
 #include "base/clock.h"
 #include "base/log.h"
 
@@ -32,15 +34,18 @@ class Mesh::Sink final : public transport::ChunkSink {
         : loop_(loop), mesh_(std::move(mesh)), request_(request) {}
 
     void on_block(std::uint64_t offset, Block block, std::optional<Xxh128> checksum) override {
-        loop_.post([mesh = mesh_, request = request_, offset, block = std::move(block), checksum]() mutable {
-            if (*mesh != nullptr) (*mesh)->on_block(request, offset, std::move(block), checksum);
+        loop_.post([mesh = mesh_, request = request_, offset, block = std::move(block), checksum,
+                    midstates = std::exchange(midstates_, {})]() mutable {
+            if (*mesh != nullptr) (*mesh)->on_block(request, offset, std::move(block), checksum, std::move(midstates));
         });
     }
+    void on_midstates(Bytes claimed) override { midstates_ = std::move(claimed); }
 
   private:
     uv::Loop& loop_;
     std::shared_ptr<Mesh*> mesh_;
     RequestId request_;
+    Bytes midstates_;  // of the next block
 };
 
 namespace {
@@ -313,10 +318,10 @@ void Mesh::discard_fetch(RequestId request) {
 }
 
 void Mesh::serve(Serve order) {
-    if (router_ == nullptr) return;
+    if (router_ == nullptr || core_ == nullptr) return;
     auto file = std::make_shared<OpenFile>(loop_, self_, order.digest, std::move(order.file));
-    router_->serve(
-        {order.to, order.request, std::move(file), order.offset, order.length, order.urgent, order.window_rate});
+    router_->serve({order.to, order.request, std::move(file), order.offset, order.length, order.urgent,
+                    order.window_rate, core_->store().midstates(order.digest, order.offset)});
 }
 
 void Mesh::cancel_serve(NodeId to, RequestId request) {
@@ -333,8 +338,8 @@ void Mesh::forget_chunks(const Digest& digest) {
     if (rdma_) rdma_->forget(digest);
 }
 
-void Mesh::on_block(RequestId request, std::uint64_t offset, Block block,
-                    std::optional<Xxh128> checksum) {
+void Mesh::on_block(RequestId request, std::uint64_t offset, Block block, std::optional<Xxh128> checksum,
+                    Bytes midstates) {
     const auto at = landings_.find(request);
     if (at == landings_.end() || core_ == nullptr) return;
     at->second.bytes += block.size();
@@ -349,7 +354,8 @@ void Mesh::on_block(RequestId request, std::uint64_t offset, Block block,
                             if (*mesh == nullptr) return;
                             if (outcome == store::ChunkOutcome::bad_link) (*mesh)->metric_hash_failures_.add();
                             (*mesh)->end_fetch(request, transfer_outcome(outcome), chunk->os_errno());
-                        });
+                        },
+                        std::move(midstates));
 }
 
 void Mesh::on_fetch_done(NodeId, RequestId request, transport::FetchEnd end) {

@@ -142,7 +142,8 @@ class Mesh final : public Net, private transport::ControlHandler, private transp
     void on_link_up(NodeId peer) override;
     void on_link_down(NodeId peer, const std::string& why) override;
 
-    void on_block(RequestId request, std::uint64_t offset, Block block, std::optional<Xxh128> checksum);
+    void on_block(RequestId request, std::uint64_t offset, Block block, std::optional<Xxh128> checksum,
+                  Bytes midstates);
     void open_rdma();
     static std::size_t index(Road road) { return static_cast<std::size_t>(road); }
     void end_fetch(RequestId request, transfer::ChunkOutcome outcome, int os_errno = 0);

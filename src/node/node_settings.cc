@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "base/log.h"
+#include "base/multi_buffer.h"
 #include "config/key_file.h"
 #include "node/host/key_file.h"
 #include "node/host/system.h"
@@ -43,6 +44,8 @@ store::Options Node::store_options(std::uint64_t disk) const {
     options.backup_every = config_.store.backup_every;
     options.scrub_every = config_.store.scrub_every;
     options.scrub_rate = config_.store.scrub_rate;
+    const config::When when = config_.store.multi_buffer_hash;
+    options.multi_buffer = when == config::When::automatic ? multi_buffer::pays() : when == config::When::always;
     return options;
 }
 

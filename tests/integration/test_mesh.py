@@ -9,6 +9,7 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from harness import MANIFEST, Mesh, check, digest_of, equal, run_cases, until  # noqa: E402
+from test_metrics import count  # noqa: E402
 
 
 def alive(node):
@@ -40,6 +41,25 @@ def test_many_pull_at_once_from_each_other():
             equal(sum(s["bytes"] for s in shown["sources"]), len(data), "sources add up to the blob")
         helped = [sum(1 for s in mesh[n].json("blob", digest)["sources"]) for n in (2, 3, 4)]
         check(max(helped) >= 2, f"somebody had more than one source: {helped}")
+
+
+def test_midstates_go_from_node_to_node_and_one_that_uses_none_is_no_worse_off():
+    """Chunks of 512 KiB, in two pieces each, and a last one that is no whole span; then from the second hand."""
+    def hashed_side_by_side(node):
+        return count(node, "fastreg_multi_buffer_hashed_bytes{}")
+    with Mesh(3, "--replicas", "1", "--store-multi-buffer-hash", "always") as mesh:
+        plain = mesh.add("--store-multi-buffer-hash", "never")
+        mesh.settle()
+        spans = 2051 * (128 << 10)
+        digest = mesh[1].push_blob("s/s", os.urandom(spans + 1000))
+
+        def pulled_at(node):
+            equal(digest_of(node.get(f"/v2/s/s/blobs/{digest}").body), digest, f"bytes at node {node.number}")
+            return hashed_side_by_side(node)
+        equal(pulled_at(mesh[2]), spans, "from the node that it was pushed to")
+        mesh[1].kill()
+        equal(pulled_at(mesh[3]), spans, "from the second hand")
+        equal(pulled_at(plain), 0, "at a node that does not want to")
 
 
 def test_a_restored_data_directory_comes_back():

@@ -56,6 +56,8 @@ struct Admin::Gauges {
           store_capacity(m.gauge("fastreg_store_capacity_bytes",
                                  "Bytes the store may come to use, by max-bytes and min-free")),
           store_withdrawn(m.gauge("fastreg_store_withdrawn_blobs", "Blobs found damaged since the start")),
+          multi_buffer_bytes(m.gauge("fastreg_multi_buffer_hashed_bytes",
+                                     "Bytes of chunks hashed by their senders' midstates since the start")),
           scrubbed_blobs(m.gauge("fastreg_scrub_blobs", "Blobs read back in the background since the start")),
           scrubbed_bytes(m.gauge("fastreg_scrub_bytes", "Bytes read back in the background since the start")),
           scrub_oldest(m.gauge("fastreg_scrub_oldest_seconds",
@@ -98,10 +100,10 @@ struct Admin::Gauges {
         build.set(1);
     }
     Gauge &alive, &suspect, &stopping, &dead, &left, &store_bytes, &store_blobs, &store_capacity,
-        &store_withdrawn, &scrubbed_blobs, &scrubbed_bytes, &scrub_oldest, &homes_wanted, &passing_streams,
-        &passing_bytes, &downloads, &short_copies, &gc_unlinked, &directory_entries, &repo_rows, &local_health,
-        &quarantined, &quarantined_id, &silent, &silent_id, &slow, &slow_id, &uploads, &uploads_waiting, &sealed_links,
-        &clear_links;
+        &store_withdrawn, &multi_buffer_bytes, &scrubbed_blobs, &scrubbed_bytes, &scrub_oldest, &homes_wanted,
+        &passing_streams, &passing_bytes, &downloads, &short_copies, &gc_unlinked, &directory_entries, &repo_rows,
+        &local_health, &quarantined, &quarantined_id, &silent, &silent_id, &slow, &slow_id, &uploads, &uploads_waiting,
+        &sealed_links, &clear_links;
     Counter &tampered, &not_greeted;
     Gauge& build;
     RdmaMeters rdma;

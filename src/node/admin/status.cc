@@ -227,6 +227,7 @@ AdminAnswer Admin::metrics_page() {
     set(gauges_->store_blobs, totals.blobs);
     set(gauges_->store_capacity, core_.store().capacity());
     set(gauges_->store_withdrawn, totals.withdrawn);
+    set(gauges_->multi_buffer_bytes, totals.multi_buffer_bytes);
     const auto scrub = core_.store().scrub_state();
     set(gauges_->scrubbed_blobs, scrub.blobs);
     set(gauges_->scrubbed_bytes, scrub.bytes);
