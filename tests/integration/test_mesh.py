@@ -51,10 +51,11 @@ def test_midstates_go_from_node_to_node_and_one_that_uses_none_is_no_worse_off()
         plain = mesh.add("--store-multi-buffer-hash", "never")
         mesh.settle()
         spans = 2051 * (128 << 10)
-        digest = mesh[1].push_blob("s/s", os.urandom(spans + 1000))
+        data = os.urandom(spans + 1000)
+        digest = mesh[1].push_blob("s/s", data)
 
         def pulled_at(node):
-            equal(digest_of(node.get(f"/v2/s/s/blobs/{digest}").body), digest, f"bytes at node {node.number}")
+            check(node.get(f"/v2/s/s/blobs/{digest}").body == data, f"bytes at node {node.number}")
             return hashed_side_by_side(node)
         equal(pulled_at(mesh[2]), spans, "from the node that it was pushed to")
         mesh[1].kill()
