@@ -82,8 +82,8 @@ class OpenSha {
     void update(ByteView data) {
         std::visit([&](auto& hash) { hash.update(data); }, hash_);
     }
-    /// Bytes that begin `at` bytes behind the begin of a span; the midstates among them are added to `midstates`.
-    void update(ByteView data, std::uint64_t at, Bytes& midstates) {
+    /// `at`: of `data`, from the begin of any span before it.
+    void update_noting_midstates(ByteView data, std::uint64_t at, Bytes& midstates) {
         while (!data.empty()) {
             const ByteView piece = data.first(std::min<std::size_t>(data.size(), kRunBytes - at % kRunBytes));
             update(piece);
@@ -180,7 +180,7 @@ void ChunkHasher::update(ByteView data, ByteView claimed) {
         data = data.subspan(kSpanBytes);
         claimed = claimed.subspan(kMidstatesBytes);
     }
-    s.sha.update(data, s.fed, s.midstates);
+    s.sha.update_noting_midstates(data, s.fed, s.midstates);
     s.fed += data.size();
 }
 
@@ -253,7 +253,11 @@ void ChainBuilder::update(ByteView data) {
     while (!data.empty()) {
         const auto room = s.spacing - s.size % s.spacing;
         const ByteView piece = data.first(std::min<std::size_t>(data.size(), room));
-        s.size < s.midstates_until ? s.sha.update(piece, s.size, s.midstates) : s.sha.update(piece);
+        if (s.size < s.midstates_until) {
+            s.sha.update_noting_midstates(piece, s.size, s.midstates);
+        } else {
+            s.sha.update(piece);
+        }
         s.size += piece.size();
         data = data.subspan(piece.size());
         if (piece.size() == room) s.sha.leave(std::back_inserter(s.links));
