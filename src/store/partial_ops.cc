@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/multi_buffer.h"
 #include "base/mutant.h"
 
 namespace fastreg::store {
@@ -32,6 +33,13 @@ Status copy_range(File& from,
         done += want;
     }
     return {};
+}
+
+/// `data` begins `at` bytes into a piece, of which `midstates` are claimed.
+void feed(ChunkHasher& hasher, ByteView data, std::optional<ByteView> midstates, std::uint64_t at) {
+    static_assert(kCopyBytes % multi_buffer::kSpanBytes == 0);
+    if (!midstates) return hasher.update(data);
+    hasher.update(data, midstates->subspan(std::min(midstates->size(), multi_buffer::midstates_size(at))));
 }
 
 /// Links that no chunk vouches for.
@@ -98,14 +106,10 @@ std::optional<PartialOps::Landed> PartialOps::land(Fs& fs,
     if (const auto status = write(fs, layout, landing, offset, data, aside); !status) {
         return end(landing, status.error());
     }
-    if (may_change) {
-        if (const auto status = hash_stored(landing, offset, data.size()); !status) {
-            return end(landing, status.error());
-        }
-    } else if (midstates) {
-        landing.hasher_.update(data, *midstates);
-    } else {
-        landing.hasher_.update(data);
+    if (!may_change) {
+        feed(landing.hasher_, data, midstates, 0);
+    } else if (const auto status = hash_stored(landing, piece); !status) {
+        return end(landing, status.error());
     }
     if (landing.hasher_.fed() < whole) return std::nullopt;
     if (landing.first_hand_ && !partial.grid().is_last(landing.index_)) {
@@ -164,16 +168,17 @@ Status PartialOps::write(Fs& fs,
 }
 
 // A peer that may write into the bytes could show good ones to the hash and others to the file.
-Status PartialOps::hash_stored(ChunkLanding& landing, std::uint64_t offset, std::uint64_t length) {
+Status PartialOps::hash_stored(ChunkLanding& landing, const Piece& piece) {
+    const std::uint64_t length = piece.data.size();
     const Partial& partial = *landing.partial_;
     File& file = landing.aside_ ? *landing.aside_ : *partial.file_;
-    const std::uint64_t begin = landing.aside_ ? offset : partial.grid().offset_of(landing.index_) + offset;
+    const std::uint64_t begin = piece.offset + (landing.aside_ ? 0 : partial.grid().offset_of(landing.index_));
     Bytes buffer(std::min<std::uint64_t>(kCopyBytes, length));
     for (std::uint64_t done = 0; done < length;) {
-        const auto piece = std::span(buffer).first(std::min<std::uint64_t>(buffer.size(), length - done));
-        FR_TRY_ASSIGN(const auto got, file.pread(piece, begin + done));
-        if (got != piece.size()) return fail(Errc::io, "a file in partial/ is shorter than what was written");
-        landing.hasher_.update(piece);
+        const auto stored = std::span(buffer).first(std::min<std::uint64_t>(buffer.size(), length - done));
+        FR_TRY_ASSIGN(const auto got, file.pread(stored, begin + done));
+        if (got != stored.size()) return fail(Errc::io, "a file in partial/ is shorter than what was written");
+        feed(landing.hasher_, stored, piece.midstates, done);
         done += got;
     }
     return {};

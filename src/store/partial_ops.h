@@ -83,7 +83,7 @@ class PartialOps {
                         std::uint64_t offset,
                         ByteView data,
                         std::uint64_t aside);
-    static Status hash_stored(ChunkLanding& landing, std::uint64_t offset, std::uint64_t length);
+    static Status hash_stored(ChunkLanding& landing, const Piece& piece);
     static std::optional<Landed> try_only(ChunkLanding& landing, std::uint64_t offset, ByteView data);
     static Status bring_in(ChunkLanding& landing);
     static bool chunk_holds(const CachedPartial& partial, File& file, ChunkIndex i);

@@ -1,5 +1,5 @@
 // The midstates (base/multi_buffer.h) of the chunks that came or were served last, for the peers that take them from
-// here. In memory only: who gets none by TCP hashes the slow way, and has them then. Loop thread.
+// here. In memory only: who gets none hashes the slow way, and has them then. Loop thread.
 #pragma once
 
 #include <cstdint>

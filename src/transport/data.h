@@ -67,7 +67,7 @@ struct ServeOrder {
     bool urgent = false;
     /// It goes by windows that keep up so many bytes a second; 0: the link's speed is not known. For TCP alone.
     std::optional<std::uint32_t> window_rate{};
-    /// Of all whole spans of the chunk, or none (base/multi_buffer.h). For TCP alone.
+    /// Of all whole spans of the chunk, or none (base/multi_buffer.h).
     Bytes midstates{};
 };
 

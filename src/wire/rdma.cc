@@ -11,8 +11,11 @@ constexpr std::size_t kRejectTextMax = kRdmaRejectSize - 12;
 constexpr std::uint8_t kKeyed = 1;
 
 enum class Type : std::uint8_t { proof = 1, request = 2, done = 3, nack = 4, cancel = 5 };
-constexpr std::uint8_t kRdmaUrgent = 1;
-constexpr std::uint8_t kRdmaWhole = 1;
+constexpr std::uint8_t kRdmaUrgent = 1;  // flags of a request
+constexpr std::uint8_t kRdmaStalled = 2;
+constexpr std::uint8_t kRdmaTakesMidstates = 4;
+constexpr std::uint8_t kRdmaMidstates = 1;  // of a Done
+constexpr std::uint8_t kRdmaWhole = 1;      // of a Nack
 
 /// Fields one after the other.
 class Writer {
@@ -146,7 +149,9 @@ Bytes encode(const RdmaProof& m) {
 }
 
 Bytes encode(const RdmaRequest& m) {
-    return Writer(kRdmaMessageMax).number(Type::request).number<std::uint8_t>(m.urgent ? kRdmaUrgent : 0)
+    const int flags = (m.urgent ? kRdmaUrgent : 0) | (m.stalled ? kRdmaStalled : 0) |
+                      (m.takes_midstates ? kRdmaTakesMidstates : 0);
+    return Writer(kRdmaMessageMax).number(Type::request).number(static_cast<std::uint8_t>(flags))
         .number<std::uint8_t>(static_cast<std::uint8_t>(m.digest.alg)).number<std::uint8_t>(0)
         .number(m.generation).number(m.request).number(m.address).number(m.key).number(m.room)
         .number(m.blob_size).number(m.chunk).number<std::uint32_t>(0).raw(m.digest.value)
@@ -154,8 +159,8 @@ Bytes encode(const RdmaRequest& m) {
 }
 
 Bytes encode(const RdmaDone& m) {
-    return Writer(kRdmaInlineMax).number(Type::done).number<std::uint8_t>(0).number<std::uint16_t>(0)
-        .number(m.generation).number(m.request).number(m.bytes).padded(kRdmaInlineMax);
+    return Writer(kRdmaInlineMax).number(Type::done).number<std::uint8_t>(m.midstates ? kRdmaMidstates : 0)
+        .number<std::uint16_t>(0).number(m.generation).number(m.request).number(m.bytes).padded(kRdmaInlineMax);
 }
 
 Bytes encode(const RdmaNack& m) {
@@ -175,6 +180,8 @@ Bytes encode(const RdmaCancel& m) {
 Result<RdmaMessage> read_request(Reader& in, std::uint8_t flags, std::uint8_t alg) {
     RdmaRequest m;
     m.urgent = (flags & kRdmaUrgent) != 0;
+    m.stalled = (flags & kRdmaStalled) != 0;
+    m.takes_midstates = (flags & kRdmaTakesMidstates) != 0;
     m.generation = in.number<std::uint32_t>();
     m.request = in.number<RequestId>();
     m.address = in.number<std::uint64_t>();
@@ -285,6 +292,7 @@ Result<RdmaMessage> decode_rdma(ByteView data) {
         case Type::request: return read_request(in, a, b);
         case Type::done: {
             RdmaDone m;
+            m.midstates = (a & kRdmaMidstates) != 0;
             m.generation = in.number<std::uint32_t>();
             m.request = in.number<RequestId>();
             m.bytes = in.number<std::uint32_t>();

@@ -88,11 +88,13 @@ struct RdmaRequest {
     std::uint32_t generation = 0;  // of the slot: what an answer must name
     std::uint64_t address = 0;
     std::uint32_t key = 0;         // the rkey of the slot's memory
-    std::uint32_t room = 0;        // bytes of the slot, at least those of the chunk
+    std::uint32_t room = 0;        // bytes of the slot for a chunk: at least those of this one, at most kChunkSizeMax
     Digest digest;
     std::uint64_t blob_size = 0;
     ChunkIndex chunk = 0;
     bool urgent = false;
+    bool stalled = false;          // see GetChunk
+    bool takes_midstates = false;  // right behind the chunk, also beyond `room` (base/multi_buffer.h)
     bool operator==(const RdmaRequest&) const = default;
     [[nodiscard]] std::uint64_t chunk_bytes() const { return ChunkGrid(blob_size).size_of(chunk); }
 };
@@ -101,7 +103,8 @@ struct RdmaRequest {
 struct RdmaDone {
     RequestId request = 0;
     std::uint32_t generation = 0;
-    std::uint32_t bytes = 0;
+    std::uint32_t bytes = 0;  // of the chunk
+    bool midstates = false;   // those of all its whole spans were written behind it
     bool operator==(const RdmaDone&) const = default;
 };
 

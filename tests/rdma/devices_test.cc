@@ -30,6 +30,18 @@ TEST_CASE("chunks land whole, and a source slot that changes the moment it is re
     CHECK(world.a.downs == 0);
 }
 
+TEST_CASE("a full slot, the largest chunk and its midstates, lands in the smallest segments") {
+    RealWorld world([](Engine::Options& options) { options.links.segment = 64U << 10U; });
+    world.b.file = std::make_shared<MemoryFile>(pattern(kBigChunk));
+    world.b.midstates = pattern(multi_buffer::midstates_size(kBigChunk));
+    world.connect();
+    const auto got = sink();
+    world.a.engine->fetch(world.clock.now(), world.a.order(world.b, 1, got));
+    REQUIRE(world.until([&] { return world.a.done.contains(1); }));
+    CHECK(got->bytes() == pattern(kBigChunk));
+    CHECK(got->midstates() == world.b.midstates);
+}
+
 /// The peer has writes queued on a real device; this node gives up in their middle and tears down. From the moment the
 /// slots are free nothing may write into them. Returns how many of the peer's works ended only after that.
 std::size_t give_up_under_writes() {
@@ -54,7 +66,7 @@ std::size_t give_up_under_writes() {
     // Time does not pass for the asker before the first bytes have landed: so the writes are on their way.
     const auto memory = world.a.engine->landing_memory();
     const auto begun = [&] {
-        for (std::size_t slot = 0; slot < memory.size(); slot += kChunkSizeMax) {
+        for (std::size_t slot = 0; slot < memory.size(); slot += kSlotBytes) {
             const auto first = memory.subspan(slot, 64);
             if (std::ranges::any_of(first, [](std::byte b) { return b != std::byte{0}; })) return true;
         }
@@ -157,7 +169,7 @@ TEST_CASE("writes that land after their requests timed out find slots that nobod
     world.a.engine->drop(world.a.now, other.id, "it has done its part");
     const auto memory = world.a.engine->landing_memory();
     std::size_t poisoned = 0, written_late = 0;
-    for (std::size_t slot = 0; slot < memory.size(); slot += kChunkSizeMax) {
+    for (std::size_t slot = 0; slot < memory.size(); slot += kSlotBytes) {
         poisoned += std::ranges::equal(memory.subspan(slot, poison.size()), poison) ? 1 : 0;
         written_late += std::ranges::equal(memory.subspan(slot, late.size()), late) ? 1 : 0;
     }

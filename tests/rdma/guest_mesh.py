@@ -147,6 +147,18 @@ def test_chunks_go_by_rdma_between_all_who_pull():
         equal(metric(mesh[2], "fastreg_rdma_fallbacks_total"), 0, "nothing failed")
 
 
+def test_midstates_go_by_rdma_from_node_to_node():
+    """Else RDMA is the slower road where processors have no SHA instructions."""
+    with Mesh(3, *RDMA, "--store-multi-buffer-hash", "always") as mesh:
+        data = os.urandom(8 * MIB)
+        digest = mesh[1].push_blob("a/b", data)
+        for source, node in zip(mesh.nodes, mesh.nodes[1:]):
+            Pull(node, digest).finish(data, f"at node {node.number}")
+            check(rdma_bytes(node, "in") > 0, "some came by RDMA")
+            equal(metric(node, "fastreg_multi_buffer_hashed_bytes"), len(data), "all was hashed side by side")
+            source.kill()
+
+
 def test_a_chunk_is_read_once_for_all_who_ask():
     """The first one that asked is gone when the second one comes, so that both ask the same source."""
     def reads(result):

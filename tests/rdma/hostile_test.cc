@@ -9,11 +9,11 @@ constexpr std::byte kPoison{0x5a};
 
 /// A peer whose every work request the test posts. It has the mesh's key.
 struct BadPeer {
-    explicit BadPeer(RealWorld& in) : world(in), verbs(real_verbs()), memory(4 * kChunkSizeMax, kPoison) {
-        const auto source = std::span(memory).subspan(2 * kChunkSizeMax);
-        REQUIRE(verbs->register_memory(landing(), source, kChunkSizeMax).empty());
+    explicit BadPeer(RealWorld& in) : world(in), verbs(real_verbs()), memory(4 * kSlotBytes, kPoison) {
+        const auto source = std::span(memory).subspan(2 * kSlotBytes);
+        REQUIRE(verbs->register_memory(landing(), source, kSlotBytes).empty());
     }
-    [[nodiscard]] std::span<std::byte> landing() { return std::span(memory).first(2 * kChunkSizeMax); }
+    [[nodiscard]] std::span<std::byte> landing() { return std::span(memory).first(2 * kSlotBytes); }
 
     CmEvent next(CmEvent::Type type) {
         std::optional<CmEvent> found;
@@ -149,7 +149,7 @@ TEST_CASE("a request that names memory the asker does not have ends its connecti
     CHECK_FALSE(world.b.served[1].first);
     CHECK(world.b.served[1].second == 0);
     // Nothing behind the region was touched.
-    CHECK(std::ranges::all_of(std::span(bad.memory).subspan(2 * kChunkSizeMax),
+    CHECK(std::ranges::all_of(std::span(bad.memory).subspan(2 * kSlotBytes),
                               [](std::byte b) { return b == kPoison; }));
     CHECK(bad.verbs->destroy_queue(bad.conn));
     bad.verbs->close(bad.conn);
@@ -201,14 +201,14 @@ TEST_CASE("who was granted a landing slot can write into no other") {
     order.from = node(9);
     world.a.engine->fetch(world.clock.now(), order);
     const wire::RdmaRequest request = bad.hear_request();
-    const auto slot = static_cast<std::size_t>(request.address - number_of(memory.data())) / kChunkSizeMax;
+    const auto slot = static_cast<std::size_t>(request.address - number_of(memory.data())) / kSlotBytes;
     ChunkWrite write;
     write.key = request.key;
     write.bytes = write.segment = 65536;
     write.signal_writes = true;
-    const bool last = slot + 1 == memory.size() / kChunkSizeMax;
-    SUBCASE("the one beside it") { write.address = last ? request.address - 65536 : request.address + kChunkSizeMax; }
-    SUBCASE("over its end") { write.address = request.address + kChunkSizeMax - 32768; }
+    const bool last = slot + 1 == memory.size() / kSlotBytes;
+    SUBCASE("the one beside it") { write.address = last ? request.address - 65536 : request.address + kSlotBytes; }
+    SUBCASE("over its end") { write.address = request.address + kSlotBytes - 32768; }
     REQUIRE(bad.verbs->post_chunk(bad.conn, write, wire::encode_rdma(wire::RdmaDone{1, request.generation, 0}), 7));
     const Completion end = bad.end_of(7 | Verbs::kSegment);
     if (bad.verbs->devices()[bad.device].layer != LinkLayer::iwarp) CHECK_FALSE(end.ok);
@@ -216,12 +216,12 @@ TEST_CASE("who was granted a landing slot can write into no other") {
     REQUIRE(world.until([&] { return world.a.downs == 1; }));
     CHECK(world.a.done[1] == FetchEnd::link_lost);
     const auto untouched = [&](std::size_t from, std::size_t to) {
-        return std::all_of(memory.begin() + static_cast<std::ptrdiff_t>(from * kChunkSizeMax),
-                           memory.begin() + static_cast<std::ptrdiff_t>(to * kChunkSizeMax),
+        return std::all_of(memory.begin() + static_cast<std::ptrdiff_t>(from * kSlotBytes),
+                           memory.begin() + static_cast<std::ptrdiff_t>(to * kSlotBytes),
                            [](std::byte b) { return b == kPoison; });
     };
     CHECK(untouched(0, slot));
-    CHECK(untouched(slot + 1, memory.size() / kChunkSizeMax));
+    CHECK(untouched(slot + 1, memory.size() / kSlotBytes));
     CHECK(bad.verbs->destroy_queue(bad.conn));
     bad.verbs->close(bad.conn);
     world.a.ups = 0;

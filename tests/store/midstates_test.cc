@@ -52,6 +52,44 @@ TEST_CASE("a store passes on only midstates that it has found itself, of chunks 
     CHECK(rig.midstates(blob, 1).size() == multi_buffer::kMidstatesBytes);
 }
 
+TEST_CASE("a chunk from memory that a peer may change is read back and hashed side by side, piece after piece") {
+    // The first chunk, of four spans, of a blob of which no more exists.
+    const auto first = make_blob(4 * kChunkSizeMin, 5);
+    const ChunkGrid grid(1024 * first.data.size());
+    ChunkHasher sender(first.digest, grid, 0, {});
+    sender.update(first.data, {});
+    const Bytes link = sender.reached();
+    const Bytes midstates = sender.take_midstates();
+
+    Bytes claimed = midstates;
+    std::uint64_t spans = 4;
+    bool spoiled = false;
+    SUBCASE("with true midstates") {}
+    SUBCASE("with none, which it finds") { claimed.clear(), spans = 0; }
+    SUBCASE("with those of one span") { claimed.resize(multi_buffer::kMidstatesBytes), spans = 1; }
+    SUBCASE("with a false one") { claimed.back() ^= std::byte{1}, spans = 3; }
+    SUBCASE("with a false byte in the file alone") { spoiled = true, spans = 0; }
+
+    MidstateRig rig;
+    std::shared_ptr<Partial> partial;
+    rig.store->open_partial(first.digest, grid.blob_size(), [&](auto opened) { partial = opened.value(); });
+    Block block = BlockPool::create(first.data.size(), 1, {}, BlockPool::Pages::at_start)->try_take();
+    block.set_filled(first.data.size());
+    std::ranges::copy(first.data, block.filled().begin());
+    std::byte& last = block.filled().back();
+    if (spoiled) {
+        last ^= std::byte{1};
+        rig.fs.set_on_write([&] { last = first.data.back(); });
+    }
+    std::optional<ChunkOutcome> outcome;
+    rig.store->land(*ChunkLanding::create(partial, 0, {}, link), 0, std::move(block), {},
+                    [&](ChunkOutcome o) { outcome = o; }, claimed);
+    rig.fs.set_on_write(nullptr);
+    CHECK(outcome == (spoiled ? ChunkOutcome::bad_link : ChunkOutcome::stored));
+    CHECK(rig.store->totals().multi_buffer_bytes == spans * kChunkSizeMin);
+    CHECK(rig.store->midstates(first.digest, 0) == (spoiled ? Bytes{} : midstates));
+}
+
 TEST_CASE("a store without multi-buffer hashing uses no midstates and keeps none") {
     const auto blob = make_blob(3 * kChunkSizeMin, 3);
     MidstateRig pushed_to, plain(false), plain_pushed_to(false);

@@ -332,6 +332,24 @@ TEST_CASE("a bad key or address ends the connection of who gave it") {
     CHECK(world.fabric.landed() == 0);
 }
 
+TEST_CASE("who does not say that it takes midstates gets no byte beyond its chunk") {
+    // The slots of an older version end there, and a write beyond one breaks the connection.
+    Stranger world;
+    Bytes landing(kSlotBytes, std::byte{0x5a});
+    Bytes unused(kSlotBytes);
+    REQUIRE(world.verbs.register_memory(landing, unused, kSlotBytes).empty());
+    world.victim.midstates = Bytes(multi_buffer::midstates_size(kBigChunk), std::byte{1});
+    world.enter();
+    wire::RdmaRequest request = world.request(1);
+    request.address = reinterpret_cast<std::uint64_t>(landing.data());
+    request.key = world.verbs.landing_key(0, landing.data());
+    SUBCASE("it does not") { request.takes_midstates = false; }
+    SUBCASE("it does") { request.takes_midstates = true; }
+    world.say(request);
+    REQUIRE(world.victim.served[1].first);
+    CHECK(landing[kBigChunk] == (request.takes_midstates ? std::byte{1} : std::byte{0x5a}));
+}
+
 /// A node that asked one chunk of a peer whose every answer the test says.
 struct LyingServer : RdmaWorld {
     LyingServer() : asker(add(1)), liar(add(2)) {
@@ -390,13 +408,13 @@ TEST_CASE("who was granted one landing slot can write into no other") {
     LyingServer world;
     const auto memory = world.asker.engine->landing_memory();
     std::ranges::fill(memory, std::byte{0x5a});
-    const std::byte* const own = memory.data() + 3 * kChunkSizeMax;
+    const std::byte* const own = memory.data() + 3 * kSlotBytes;
     const auto at = reinterpret_cast<std::uint64_t>(own);
     ChunkWrite write;
     write.key = world.asker.verbs.landing_key(0, own);
     write.bytes = write.segment = 4096;
-    SUBCASE("the next one") { write.address = at + kChunkSizeMax; }
-    SUBCASE("over its own end") { write.address = at + kChunkSizeMax - 2048; }
+    SUBCASE("the next one") { write.address = at + kSlotBytes; }
+    SUBCASE("over its own end") { write.address = at + kSlotBytes - 2048; }
     SUBCASE("the one before it") { write.address = at - 4096; }
     REQUIRE(world.liar.verbs.post_chunk(world.conn, write, wire::encode_rdma(wire::RdmaDone{5, 1, kBigChunk}), 1));
     world.pump();

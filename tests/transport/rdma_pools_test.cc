@@ -29,7 +29,7 @@ TEST_CASE("a device that refuses its memory is left out, and the others get all 
         const auto pools = machine.pin({64, 32});
         REQUIRE(pools);
         CHECK(pools->landing->count() == 64);
-        CHECK(machine.verbs.registered(1 - refusing) == 96 * kChunkSizeMax);
+        CHECK(machine.verbs.registered(1 - refusing) == 96 * kSlotBytes);
         CHECK(machine.why(1 - refusing).empty());
         CHECK(machine.why(refusing).find("pinning memory for RDMA") != std::string::npos);
         CHECK(machine.why(refusing).find("memlock=-1") != std::string::npos);
@@ -41,21 +41,21 @@ TEST_CASE("a device that refuses its memory is left out, and the others get all 
 
 TEST_CASE("fewer slots come before fewer devices") {
     TwoDevices machine;
-    machine.verbs.deny_memory(1, (16 + 8) * kChunkSizeMax);
+    machine.verbs.deny_memory(1, (16 + 8) * kSlotBytes);
     const auto pools = machine.pin({64, 32});
     REQUIRE(pools);
     CHECK(pools->landing->count() == 16);
     CHECK(pools->sources->count() == 8);
     for (DeviceIndex i = 0; i < 2; ++i) {
         CHECK(machine.why(i).empty());
-        CHECK(machine.verbs.registered(i) == 24 * kChunkSizeMax);
+        CHECK(machine.verbs.registered(i) == 24 * kSlotBytes);
     }
 }
 
 TEST_CASE("a pool that has its fewest slots is not halved, and the other one still is") {
     // Lowering rdma.landing-slots turned RDMA off where the larger pools had fitted.
     TwoDevices machine;
-    machine.verbs.deny_memory(1, (16 + 16) * kChunkSizeMax);
+    machine.verbs.deny_memory(1, (16 + 16) * kSlotBytes);
     const auto pools = machine.pin({16, 64});
     REQUIRE(pools);
     CHECK(pools->landing->count() == 16);
@@ -81,7 +81,7 @@ TEST_CASE("a limit with room for one device is spent on one that works, before a
     REQUIRE(both_up.pin({64, 32}, room_for_one));
     CHECK(both_up.why(0).empty());
     CHECK(both_up.why(1).find("128 MiB") != std::string::npos);
-    CHECK(both_up.verbs.registered(0) == 24 * kChunkSizeMax);
+    CHECK(both_up.verbs.registered(0) == 24 * kSlotBytes);
     TwoDevices first_down;
     first_down.verbs.set_active(0, false);
     REQUIRE(first_down.pin({64, 32}, room_for_one));
@@ -103,7 +103,7 @@ TEST_CASE("where little memory is free the pools are smaller, or there is no RDM
     const auto pools = machine.pin({128, 64}, memory);
     REQUIRE(pools);
     CHECK(pools->landing->count() == 32);
-    CHECK(machine.verbs.registered(1) == 48 * kChunkSizeMax);
+    CHECK(machine.verbs.registered(1) == 48 * kSlotBytes);
     memory.free = 500 * kMiB;
     TwoDevices container;
     const auto none = container.pin({128, 64}, memory);

@@ -37,6 +37,20 @@ TEST_CASE("chunks land whole, many more than there are slots, and each is read o
     SUBCASE("InfiniBand") { chunks_arrive(LinkLayer::infiniband); }
 }
 
+TEST_CASE("a source learns that who asks is stalled, as it does by TCP") {
+    // Only so it gives a slot beyond its usual ones, or a chunk that it has not offered.
+    Pair world;
+    for (const RequestId request : {RequestId{1}, RequestId{2}}) {
+        FetchOrder order = world.a.order(world.b, request, sink());
+        order.stalled = request == 2;
+        world.a.engine->fetch(world.a.now, order);
+    }
+    world.pump();
+    REQUIRE(world.b.asked.size() == 2);
+    CHECK_FALSE(world.b.asked[0].second.stalled);
+    CHECK(world.b.asked[1].second.stalled);
+}
+
 TEST_CASE("no peer is granted more slots than it may have, however many are free") {
     // Or one peer that dies takes all of them into quarantine, and one that is slow keeps them from the others.
     Pair world([](Engine::Options& options) { options.landing_slots = 128; });

@@ -6,6 +6,7 @@
 
 #include "support.h"
 #include "transport/rdma/engine.h"
+#include "transport/rdma/slot_size.h"
 #include "transport/rdma/verbs_fake.h"
 
 namespace fastreg::transport::rdma::test {
@@ -33,7 +34,9 @@ struct EngineNode : EngineOwner {
     void on_message(NodeId from, wire::TransferMessage message) override {
         if (const auto* get = std::get_if<wire::GetChunk>(&message)) {
             asked.emplace_back(from, *get);
-            if (file != nullptr) engine->serve(now, {from, get->request, file, 0, file_bytes(*get), get->urgent});
+            if (file != nullptr) {
+                engine->serve(now, {from, get->request, file, 0, file_bytes(*get), get->urgent, {}, midstates});
+            }
         }
         messages.push_back(std::move(message));
     }
@@ -100,6 +103,7 @@ struct EngineNode : EngineOwner {
     std::unique_ptr<Verbs> the_verbs;
     std::function<void()> on_served_too;
     std::shared_ptr<const FileRef> file;  // served at once to whoever asks
+    Bytes midstates;                      // with it
     bool reads_held = false;
     bool slot_freed = false;
     std::vector<std::function<void()>> reads;

@@ -92,6 +92,14 @@ class CollectingSink final : public ChunkSink {
         ++calls_;
         if (hold_) held_.push_back(std::move(block));
     }
+    void on_midstates(Bytes claimed) override {
+        const std::lock_guard lock(mutex_);
+        midstates_.insert(midstates_.end(), claimed.begin(), claimed.end());
+    }
+    [[nodiscard]] Bytes midstates() const {
+        const std::lock_guard lock(mutex_);
+        return midstates_;
+    }
     [[nodiscard]] Bytes bytes() const {
         const std::lock_guard lock(mutex_);
         return bytes_;
@@ -121,6 +129,7 @@ class CollectingSink final : public ChunkSink {
     bool in_order_ = true;
     int calls_ = 0;
     Bytes bytes_;
+    Bytes midstates_;
     std::vector<Block> held_;
 };
 

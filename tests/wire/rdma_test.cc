@@ -60,6 +60,24 @@ TEST_CASE("every message comes back as it was, in its fixed length") {
     }
 }
 
+TEST_CASE("each flag of a request and of a Done has its own bit") {
+    // A node of an older version reads no other bit than the first of a request, and sets no other.
+    const auto flags_of = [](const RdmaMessage& m) {
+        CHECK(decode_rdma(encode_rdma(m)).value() == m);
+        return std::to_integer<int>(encode_rdma(m)[1]);
+    };
+    RdmaRequest m = request();
+    CHECK(flags_of(m) == 1);
+    m.urgent = false;
+    m.stalled = true;
+    CHECK(flags_of(m) == 2);
+    m.stalled = false;
+    m.takes_midstates = true;
+    CHECK(flags_of(m) == 4);
+    CHECK(flags_of(RdmaDone{5, 7, 9, false}) == 0);
+    CHECK(flags_of(RdmaDone{5, 7, 9, true}) == 1);
+}
+
 TEST_CASE("a request that would not fit its slot, its blob or its grid is refused") {
     // The responder writes into another node's memory on the word of this message.
     const auto refused = [](auto change) {

@@ -45,15 +45,16 @@ class Engine::Events final : public RequesterOwner, public ResponderOwner {
     void on_refused(Requester& link, wire::TransferMessage message) override {
         e_.owner_.on_message(link.peer(), std::move(message));
     }
-    void on_fetch_end(Requester& link, RequestId request, FetchEnd end, Block block) override {
+    void on_fetch_end(Requester& link, RequestId request, FetchEnd end, Landed landed) override {
         const auto found = e_.fetches_.find(request);
         FR_ASSERT(found != e_.fetches_.end());
         const FetchOrder order = std::move(found->second);
         e_.fetches_.erase(found);
         if (end == FetchEnd::all_sent_to_sink) {
             ++e_.counters_.chunks_in;
-            if (block) e_.owner_.on_progress(link.peer(), request, block.size());
-            order.sink->on_block(0, std::move(block), std::nullopt);
+            if (landed.block) e_.owner_.on_progress(link.peer(), request, landed.block.size());
+            if (!landed.midstates.empty()) order.sink->on_midstates(std::move(landed.midstates));
+            order.sink->on_block(0, std::move(landed.block), std::nullopt);
         }
         e_.owner_.on_fetch_done(link.peer(), request, end);
     }
@@ -65,7 +66,7 @@ class Engine::Events final : public RequesterOwner, public ResponderOwner {
     }
     void on_request(Responder& link, const wire::RdmaRequest& request) override {
         e_.owner_.on_message(link.peer(), wire::GetChunk{request.request, request.digest, request.blob_size,
-                                                         request.chunk, request.urgent});
+                                                         request.chunk, request.urgent, request.stalled});
     }
     void on_cancelled(Responder& link, RequestId request) override {
         e_.owner_.on_message(link.peer(), wire::Cancel{request});
@@ -480,7 +481,7 @@ void Engine::on_read(Instant now, std::size_t slot, bool ok) {
 void Engine::write(Instant now, const Serving& serving, SourcePool::Slot slot) {
     auto* link = dynamic_cast<Responder*>(links_.at(serving.conn).get());
     writing_[{serving.conn, serving.order.request}] = {serving.order, slot};
-    link->write(now, serving.order.request, slot);
+    link->write(now, serving.order.request, slot, sources_->has_midstates(slot, serving.order.midstates));
 }
 
 void Engine::begin_waiting_serves(Instant now) {

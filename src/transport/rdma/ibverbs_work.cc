@@ -4,11 +4,12 @@
 #include <cstring>
 
 #include "transport/rdma/ibverbs_impl.h"
+#include "transport/rdma/slot_size.h"
 
 namespace fastreg::transport::rdma {
 namespace {
 
-constexpr std::size_t kSegmentsMax = 4U << 20U >> 16U;  // a chunk in the smallest segments
+constexpr std::size_t kSegmentsMax = (kSlotBytes >> 16U) + 1;  // a full slot in the smallest segments
 
 /// The send of a message, behind whatever stands before it in the list.
 void fill_message(Conn& conn, ByteView message, std::uint64_t work, ibv_sge& sge, ibv_send_wr& wr) {

@@ -11,7 +11,7 @@ constexpr std::size_t kPollAtOnce = 32;
 constexpr std::size_t kCompletionBudget = 256;
 /// A request, its cancel, and what is neither.
 constexpr std::uint32_t kMessageReserve = 8;
-constexpr std::uint32_t kSendsMin = 96;
+constexpr std::uint32_t kSendsMin = 96;  // a slot in the smallest segments and its Done take 66
 
 }  // namespace
 

@@ -48,7 +48,8 @@ struct Slots {
     bool operator==(const Slots&) const = default;
 };
 /// What connections pin beside the pools: message buffers, and with some drivers their queues. 64 KiB for each of twice
-/// 128 links (Engine::Options::links_max), and as much again.
+/// 128 links (Engine::Options::links_max), and as much again. Of that second half each slot, on each device, takes the
+/// 8 KiB that it has beyond 4 MiB (slot_size.h).
 inline constexpr std::uint64_t kLinksPin = 32U << 20U;
 /// Half of what was wanted, and half of that, until as many devices can pin them within `limit` bytes, and connections
 /// their kLinksPin; none where even the fewest do not fit.

@@ -5,8 +5,8 @@
 #include <vector>
 
 #include "base/bytes.h"
-#include "base/grid.h"
 #include "base/log.h"
+#include "transport/rdma/slot_size.h"
 
 namespace fastreg::transport::rdma {
 namespace {
@@ -71,11 +71,11 @@ Result<Pools> pin_pools(Verbs& verbs, Slots asked, std::size_t landing_min, cons
         }
     }
     for (Slots slots = first_try(used.size());;) {
-        Pools pools{LandingPool::create(slots.landing, kChunkSizeMax, on_slot_freed),
-                    SourcePool::create(slots.source, kChunkSizeMax)};
+        Pools pools{LandingPool::create(slots.landing, kSlotBytes, on_slot_freed),
+                    SourcePool::create(slots.source, kSlotBytes)};
         std::vector<Refusal> refused;
         if (pools.landing && pools.sources) {
-            refused = verbs.register_memory(pools.landing->memory(), pools.sources->memory(), kChunkSizeMax);
+            refused = verbs.register_memory(pools.landing->memory(), pools.sources->memory(), kSlotBytes);
             if (refused.empty()) {
                 say_if_fewer(asked, wanted, slots);
                 return pools;

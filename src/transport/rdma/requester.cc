@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/multi_buffer.h"
+
 namespace fastreg::transport::rdma {
 namespace {
 
@@ -138,11 +140,13 @@ void Requester::send_request(Instant now, FetchOrder order, Grant grant) {
     request.generation = grant.generation();
     request.address = reinterpret_cast<std::uint64_t>(grant.data());
     request.key = context_.verbs.landing_key(device_, grant.data());
-    request.room = static_cast<std::uint32_t>(grant.size());
+    request.room = kChunkSizeMax;
     request.digest = order.digest;
     request.blob_size = order.blob_size;
     request.chunk = order.chunk;
     request.urgent = order.urgent;
+    request.stalled = order.stalled;
+    request.takes_midstates = true;
     if (!owes()) alive_ = now;
     Open& open = open_[order.request];
     open.grant = std::move(grant);
@@ -209,9 +213,9 @@ void Requester::begin_cancel(Instant now, RequestId request, Open& open) {
     (void)post(now, wire::RdmaCancel{request, open.grant.generation()}, ++works_);
 }
 
-void Requester::tell(RequestId request, Open& open, FetchEnd end, Block block) {
+void Requester::tell(RequestId request, Open& open, FetchEnd end, Landed landed) {
     if (std::exchange(open.told, true)) return;
-    owner_.on_fetch_end(*this, request, end, std::move(block));
+    owner_.on_fetch_end(*this, request, end, std::move(landed));
 }
 
 void Requester::on_message(Instant now, const wire::RdmaMessage& message) {
@@ -236,8 +240,11 @@ void Requester::on_done(Instant now, const wire::RdmaDone& done) {
     if (!open.cancelled) note_pace(now, open, done.bytes);
     heard_ = now;
     Block block = std::move(open.grant).give_up(Terminal(conn_, done.generation), done.bytes);
+    const ByteView behind = block.room().subspan(done.bytes);
+    const ByteView claimed = behind.first(done.midstates ? multi_buffer::midstates_size(done.bytes) : 0);
+    Bytes midstates(claimed.begin(), claimed.end());
     if (done.bytes == 0) block.reset();
-    tell(done.request, open, FetchEnd::all_sent_to_sink, std::move(block));
+    tell(done.request, open, FetchEnd::all_sent_to_sink, {std::move(block), std::move(midstates)});
     // A cancel that crossed the DONE is answered too, and counts until then.
     if (!open.cancelled) open_.erase(done.request);
 }

@@ -14,13 +14,17 @@ namespace fastreg::transport::rdma {
 
 class Requester;
 
+struct Landed {
+    Block block;      // the chunk, in memory that its sender can write to: store first, check what was stored
+    Bytes midstates;  // as it claims them, or none; a copy
+};
+
 class RequesterOwner {
   public:
     virtual ~RequesterOwner() = default;
     virtual void on_up(Requester& link) = 0;
-    /// Exactly once for every fetch. With all_sent_to_sink `block` holds the chunk, in memory that its
-    /// sender can write to: store first, check what was stored.
-    virtual void on_fetch_end(Requester& link, RequestId request, FetchEnd end, Block block) = 0;
+    /// Exactly once for every fetch. `landed` is empty but with all_sent_to_sink.
+    virtual void on_fetch_end(Requester& link, RequestId request, FetchEnd end, Landed landed) = 0;
     /// No byte of it is here, and the peer is not to blame for that yet: the request waits for a landing slot, or is
     /// no older than chunks of this peer may be; how much of one has landed nobody sees. Said every kPausedTick.
     virtual void on_paused(Requester& link, RequestId request) = 0;
@@ -75,7 +79,7 @@ class Requester final : public Link {
     [[nodiscard]] Instant silent_at() const;
     void note_pace(Instant now, const Open& open, std::uint64_t bytes);
     void begin_cancel(Instant now, RequestId request, Open& open);
-    void tell(RequestId request, Open& open, FetchEnd end, Block block = {});
+    void tell(RequestId request, Open& open, FetchEnd end, Landed landed = {});
     [[nodiscard]] Duration patience() const;
     /// When its end, or that of its cancel, must have come.
     [[nodiscard]] Instant end_due(const Open& open) const;

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/multi_buffer.h"
+
 namespace fastreg::transport::rdma {
 
 Responder::Responder(LinkContext context, ConnId conn, DeviceIndex device, Instant now, ResponderOwner& owner,
@@ -109,17 +111,19 @@ const wire::RdmaRequest* Responder::asked(RequestId request) const {
     return found == asked_.end() ? nullptr : &found->second;
 }
 
-void Responder::write(Instant now, RequestId request, std::size_t source_slot) {
+void Responder::write(Instant now, RequestId request, std::size_t source_slot, bool has_midstates) {
     const auto found = asked_.find(request);
     FR_ASSERT(found != asked_.end());
     const wire::RdmaRequest asked = found->second;
     asked_.erase(found);  // nothing is written for it after its one end
     const std::uint64_t bytes = asked.chunk_bytes();
+    const bool midstates = has_midstates && asked.takes_midstates;
+    const std::uint64_t written = bytes + (midstates ? multi_buffer::midstates_size(bytes) : 0);
     const std::uint64_t work = ++works_;
     writing_[work] = {request, source_slot};
     last_used_ = now;
-    queue(now, {wire::RdmaDone{request, asked.generation, static_cast<std::uint32_t>(bytes)},
-                ChunkWrite{source_slot, bytes, asked.address, asked.key, segment_, signal_writes_}, work,
+    queue(now, {wire::RdmaDone{request, asked.generation, static_cast<std::uint32_t>(bytes), midstates},
+                ChunkWrite{source_slot, written, asked.address, asked.key, segment_, signal_writes_}, work,
                 asked.urgent});
 }
 

@@ -35,8 +35,8 @@ class Responder final : public Link {
     /// Accepts; an error has closed the link.
     void accept(Instant now, LinkLayer layer);
     [[nodiscard]] const wire::RdmaRequest* asked(RequestId request) const;
-    /// Writes the chunk from a source slot; asked() must know the request.
-    void write(Instant now, RequestId request, std::size_t source_slot);
+    /// Writes the chunk from a source slot; asked() must know the request. `has_midstates`: behind it in that slot.
+    void write(Instant now, RequestId request, std::size_t source_slot, bool has_midstates);
     void refuse(Instant now, RequestId request, wire::RdmaNack::Why why, bool whole = false,
                 std::vector<NodeId> try_instead = {});
 

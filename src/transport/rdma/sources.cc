@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/multi_buffer.h"
+
 namespace fastreg::transport::rdma {
 
 std::unique_ptr<SourcePool> SourcePool::create(std::size_t slots, std::size_t slot_size) {
@@ -30,13 +32,23 @@ std::optional<SourcePool::Lease> SourcePool::acquire(const SourceKey& key) {
     if (!oldest) return std::nullopt;
     Place& place = slots_[*oldest];
     if (place.key) by_key_.erase(*place.key);
-    place = {key, false, 0, ++clock_};
+    place = {.key = key, .used = ++clock_, .length = key.length};
     use(place);
     by_key_.emplace(key, *oldest);
     return Lease{*oldest, State::load};
 }
 
 void SourcePool::loaded(Slot slot) { slots_[slot].ready = true; }
+
+bool SourcePool::has_midstates(Slot slot, ByteView offered) {
+    Place& place = slots_[slot];
+    if (!place.midstates && !offered.empty() && offered.size() == multi_buffer::midstates_size(place.length)) {
+        FR_ASSERT(place.length + offered.size() <= room(slot).size());
+        std::ranges::copy(offered, room(slot).subspan(place.length).begin());
+        place.midstates = true;
+    }
+    return place.midstates;
+}
 
 void SourcePool::failed(Slot slot) {
     Place& place = slots_[slot];

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/block_pool.h"
+#include "base/bytes.h"
 #include "base/digest.h"
 #include "base/ids.h"
 
@@ -58,6 +59,9 @@ class SourcePool {
     /// One more user: who fills a slot keeps it, whatever becomes of those that asked.
     void retain(Slot slot) { use(slots_[slot]); }
     void loaded(Slot slot);
+    /// Of a slot that is ready: whether the chunk's midstates stand behind it. The first `offered` that fit the chunk
+    /// are put there, and stay: a device may be reading them.
+    [[nodiscard]] bool has_midstates(Slot slot, ByteView offered);
     /// Nobody finds it any more; those that waited release() it.
     void failed(Slot slot);
     void release(Slot slot);
@@ -72,7 +76,9 @@ class SourcePool {
         std::optional<SourceKey> key;
         bool ready = false;
         std::size_t users = 0;
-        std::uint64_t used = 0;  // when, by a counter
+        std::uint64_t used = 0;    // when, by a counter
+        std::uint64_t length = 0;  // of the chunk, also when it was forgotten
+        bool midstates = false;
     };
     explicit SourcePool(std::shared_ptr<BlockPool> blocks);
     void use(Place& place) { in_use_ += place.users++ == 0 ? 1 : 0; }
