@@ -2,6 +2,7 @@
 # for <memory>: this folder is no place to include from.
 executable('crowd', 'crowd.cc', dependencies: transport_dep, implicit_include_directories: false)
 executable('floor', 'floor.cc', dependencies: libcrypto, implicit_include_directories: false)
+executable('landing', 'landing.cc', dependencies: store_dep, implicit_include_directories: false)
 executable('lookup', 'lookup.cc', dependencies: directory_dep, implicit_include_directories: false)
 executable('members', 'members.cc', dependencies: [gossip_dep, directory_dep, store_dep],
            implicit_include_directories: false)
