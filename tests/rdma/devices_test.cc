@@ -33,7 +33,7 @@ TEST_CASE("chunks land whole, and a source slot that changes the moment it is re
 TEST_CASE("a full slot, the largest chunk and its midstates, lands in the smallest segments") {
     RealWorld world([](Engine::Options& options) { options.links.segment = 64U << 10U; });
     world.b.file = std::make_shared<MemoryFile>(pattern(kBigChunk));
-    world.b.midstates = pattern(multi_buffer::midstates_size(kBigChunk));
+    world.b.midstates = pattern(multi_buffer::midstates_size(kBigChunk), 2);
     world.connect();
     const auto got = sink();
     world.a.engine->fetch(world.clock.now(), world.a.order(world.b, 1, got));

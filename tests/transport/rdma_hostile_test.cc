@@ -397,8 +397,9 @@ TEST_CASE("an end that answers no request closes the link, and its slots wait fo
 TEST_CASE("a DONE before its bytes hands over what is there, for the chain to refuse") {
     // The transport cannot know; what landed is checked by its link once it is stored.
     LyingServer world;
-    world.say(wire::RdmaDone{5, 1, kBigChunk});
+    world.say(wire::RdmaDone{5, 1, kBigChunk, true});
     CHECK(world.asker.done[5] == FetchEnd::all_sent_to_sink);
+    CHECK(world.got->midstates().size() == multi_buffer::midstates_size(kBigChunk));
     CHECK(world.got->size() == kBigChunk);
     CHECK(world.asker.downs == 0);
 }

@@ -156,6 +156,14 @@ TEST_CASE("the pools take a quarter of the memory that is free, or there are non
     CHECK(slots_in_memory(512 * kMiB, {24, 64}, 16) == Slots{16, 8});
 }
 
+TEST_CASE("the room for midstates of thousands of slots does not take what the connections have to pin") {
+    // The pools would be pinned, and then no connection be made.
+    constexpr std::uint64_t kMiB = 1U << 20U;
+    CHECK(pinned_bytes({128, 64}, 8) == (8 * 768 + 32) * kMiB);
+    CHECK(pinned_bytes({768, 256}, 4) == (4 * 4096 + 32 + 16) * kMiB);
+    CHECK(slots_within((4 * 4096 + 32) * kMiB, {768, 256}, 16, 4) == Slots{384, 128});
+}
+
 TEST_CASE("CAP_IPC_LOCK exceeds the limit of locked memory only in the machine's own user namespace") {
     const std::string all = "Name:\tx\nCapPrm:\t000001ffffffffff\nCapEff:\t0000000000000000\n";
     const std::string whole = "         0          0 4294967295\n";

@@ -27,10 +27,10 @@ struct MidstatePair : Pair {
 TEST_CASE("midstates land with their chunk, also with the largest in the smallest segments") {
     MidstatePair world([](Engine::Options& options) { options.links.segment = 64U << 10U; });
     for (const std::uint64_t blob : {kBigBlob, kChunkSizeMin}) {
-        world.b.midstates = pattern(midstates_size(chunk_size_for(blob)));
+        world.b.midstates = pattern(midstates_size(chunk_size_for(blob)), 2);
         CHECK(world.fetch(blob) == world.b.midstates);
     }
-    world.b.midstates = pattern(midstates_size(kChunkSizeMin));
+    world.b.midstates = pattern(midstates_size(kChunkSizeMin), 2);
     CHECK(world.fetch(kBigBlob + kChunkSizeMin + 5, 2048) == world.b.midstates);  // a span and five bytes
 }
 
@@ -38,7 +38,7 @@ TEST_CASE("a chunk that is in its source slot gains midstates, and keeps the fir
     // Its slot may be on its way to another node meanwhile, and iWARP breaks on bytes that change under it.
     MidstatePair world;
     CHECK(world.fetch().empty());
-    const Bytes first = world.b.midstates = pattern(midstates_size(kBigChunk));
+    const Bytes first = world.b.midstates = pattern(midstates_size(kBigChunk), 2);
     CHECK(world.fetch() == first);
     world.b.midstates.assign(first.size(), std::byte{1});
     CHECK(world.fetch() == first);
@@ -50,7 +50,7 @@ TEST_CASE("a chunk that is in its source slot gains midstates, and keeps the fir
 TEST_CASE("what another blob left in a source slot is not sent for midstates") {
     // It may be a private one's.
     MidstatePair world([](Engine::Options& options) { options.source_slots = 1; });
-    world.b.midstates = pattern(midstates_size(kBigChunk));
+    world.b.midstates = pattern(midstates_size(kBigChunk), 2);
     REQUIRE_FALSE(world.fetch().empty());
     SUBCASE("it has none") { world.b.midstates.clear(); }
     SUBCASE("too few") { world.b.midstates.pop_back(); }

@@ -4,7 +4,6 @@
 #include <cerrno>
 
 #include "base/bytes.h"
-#include "base/grid.h"
 #include "transport/rdma/ibverbs.h"
 #include "transport/rdma/transport.h"
 #include "uv/socket.h"
@@ -194,7 +193,7 @@ class Judge {
         const LockedMemory& memory = facts_.system.memory;
         const std::vector<SystemDevice> devices = used_devices();
         const std::uint64_t slots = rdma_.landing_slots + rdma_.source_slots;
-        const std::uint64_t need = slots * kChunkSizeMax * devices.size() + transport::rdma::kLinksPin;
+        const std::uint64_t need = transport::rdma::pinned_bytes(slots_of(rdma_), devices.size());
         const std::string what = "locked memory";
         const std::string pools = human_bytes(need) + " are wanted (" + std::to_string(slots) + " slots of 4 MiB, " +
                                   std::to_string(devices.size()) + (devices.size() == 1 ? " device" : " devices") +

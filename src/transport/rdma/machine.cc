@@ -13,6 +13,7 @@
 #include <sstream>
 
 #include "base/grid.h"
+#include "transport/rdma/slot_size.h"
 #include "uv/socket.h"
 
 namespace fastreg::transport::rdma {
@@ -174,8 +175,16 @@ Slots half_of(Slots slots, std::size_t landing_min) {
     return {half(slots.landing, landing_min), half(slots.source, kSourceSlotsMin)};
 }
 
+std::uint64_t pinned_bytes(Slots slots, std::size_t devices) {
+    // Message buffers, and with some drivers queues: 64 KiB for each of twice 128 links (Engine::Options::links_max).
+    constexpr std::uint64_t kLinks = 16U << 20U;
+    constexpr std::uint64_t kSpare = 16U << 20U;  // the room for midstates comes out of it, as far as it goes
+    const std::uint64_t count = (slots.landing + slots.source) * devices;
+    return kLinks + std::max(count * kChunkSizeMax + kSpare, count * kSlotBytes);
+}
+
 Slots slots_within(std::uint64_t limit, Slots wanted, std::size_t landing_min, std::size_t devices) {
-    while ((wanted.landing + wanted.source) * kChunkSizeMax * devices + kLinksPin > limit) {
+    while (pinned_bytes(wanted, devices) > limit) {
         const Slots half = half_of(wanted, landing_min);
         if (half == wanted) return {};
         wanted = half;

@@ -47,12 +47,11 @@ struct Slots {
     std::size_t source = 0;
     bool operator==(const Slots&) const = default;
 };
-/// What connections pin beside the pools: message buffers, and with some drivers their queues. 64 KiB for each of twice
-/// 128 links (Engine::Options::links_max), and as much again. Of that second half each slot, on each device, takes the
-/// 8 KiB that it has beyond 4 MiB (slot_size.h).
-inline constexpr std::uint64_t kLinksPin = 32U << 20U;
-/// Half of what was wanted, and half of that, until as many devices can pin them within `limit` bytes, and connections
-/// their kLinksPin; none where even the fewest do not fit.
+/// Bytes of locked memory for these slots on so many devices, and for the connections: 4 MiB a slot and device, and
+/// 32 MiB; beyond 2,048 of them 8 KiB more for each.
+[[nodiscard]] std::uint64_t pinned_bytes(Slots slots, std::size_t devices);
+/// Half of what was wanted, and half of that, until their pinned_bytes() are within `limit`; none where even the
+/// fewest do not fit.
 [[nodiscard]] Slots slots_within(std::uint64_t limit, Slots wanted, std::size_t landing_min, std::size_t devices);
 /// Of each pool, down to `landing_min` landing slots and 8 source slots: the same where there is no less.
 [[nodiscard]] Slots half_of(Slots slots, std::size_t landing_min);
