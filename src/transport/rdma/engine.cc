@@ -481,7 +481,8 @@ void Engine::on_read(Instant now, std::size_t slot, bool ok) {
 void Engine::write(Instant now, const Serving& serving, SourcePool::Slot slot) {
     auto* link = dynamic_cast<Responder*>(links_.at(serving.conn).get());
     writing_[{serving.conn, serving.order.request}] = {serving.order, slot};
-    link->write(now, serving.order.request, slot, sources_->has_midstates(slot, serving.order.midstates));
+    const bool has_midstates = sources_->attach_midstates(slot, serving.order.midstates);
+    link->write(now, serving.order.request, slot, has_midstates);
 }
 
 void Engine::begin_waiting_serves(Instant now) {

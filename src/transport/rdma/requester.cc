@@ -140,7 +140,7 @@ void Requester::send_request(Instant now, FetchOrder order, Grant grant) {
     request.generation = grant.generation();
     request.address = reinterpret_cast<std::uint64_t>(grant.data());
     request.key = context_.verbs.landing_key(device_, grant.data());
-    request.room = kChunkSizeMax;
+    request.room = kChunkSizeMax;  // not the whole slot: a request with more room is refused
     request.digest = order.digest;
     request.blob_size = order.blob_size;
     request.chunk = order.chunk;

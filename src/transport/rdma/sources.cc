@@ -40,7 +40,7 @@ std::optional<SourcePool::Lease> SourcePool::acquire(const SourceKey& key) {
 
 void SourcePool::loaded(Slot slot) { slots_[slot].ready = true; }
 
-bool SourcePool::has_midstates(Slot slot, ByteView offered) {
+bool SourcePool::attach_midstates(Slot slot, ByteView offered) {
     Place& place = slots_[slot];
     if (!place.midstates && !offered.empty() && offered.size() == multi_buffer::midstates_size(place.length)) {
         FR_ASSERT(place.length + offered.size() <= room(slot).size());

@@ -59,9 +59,9 @@ class SourcePool {
     /// One more user: who fills a slot keeps it, whatever becomes of those that asked.
     void retain(Slot slot) { use(slots_[slot]); }
     void loaded(Slot slot);
-    /// Of a slot that is ready: whether the chunk's midstates stand behind it. The first `offered` that fit the chunk
-    /// are put there, and stay: a device may be reading them.
-    [[nodiscard]] bool has_midstates(Slot slot, ByteView offered);
+    /// Puts them behind the chunk of a slot that is ready, if they fit it. The first ones stay: a device may be reading
+    /// them. True when the slot has some now.
+    [[nodiscard]] bool attach_midstates(Slot slot, ByteView offered);
     /// Nobody finds it any more; those that waited release() it.
     void failed(Slot slot);
     void release(Slot slot);
