@@ -7,6 +7,7 @@
 #include <string>
 
 #include "base/ids.h"
+#include "base/node_map.h"
 #include "base/node_set.h"
 #include "base/random.h"
 #include "transfer/actions.h"
@@ -27,8 +28,8 @@ struct Context {
     Options options;
     const LocalBlobs& blobs;
     Rng rng;
-    std::map<NodeId, Peer> peers{};  // ordered: the order reaches the actions
-    NodeSet waited_for{};            // of the peers: something is outstanding there
+    NodeMap<Peer> peers{};  // ordered: the order reaches the actions
+    NodeSet waited_for{};   // of the peers: something is outstanding there
     std::map<NodeId, std::string> zones{};
     std::size_t near_members = 0;  // of these, in the own zone
     std::set<Digest> offering{};  // each chunk once: neighbours ask for what they are offered (seeder.h)
@@ -43,11 +44,8 @@ struct Context {
     Unanswered unanswered{};
     SendWindow send_window{};
 
-    [[nodiscard]] Peer& peer(const NodeId& id) { return peers.try_emplace(id, id).first->second; }
-    [[nodiscard]] const Peer* find_peer(const NodeId& id) const {
-        const auto it = peers.find(id);
-        return it == peers.end() ? nullptr : &it->second;
-    }
+    [[nodiscard]] Peer& peer(const NodeId& id) { return peers.ensure(id, id); }
+    [[nodiscard]] const Peer* find_peer(const NodeId& id) const { return peers.find(id); }
     void on_request(Instant now, const NodeId& to) {
         peer(to).on_request(now);
         waited_for.insert(to);

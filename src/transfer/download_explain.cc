@@ -81,9 +81,9 @@ DownloadView Download::explain(Instant now) const {
     if (!size_) view.size_claims = size_claims_;
     for (const PeerSaid& peer : said()) {
         PeerView told{peer.node, peer.said, 0, false, 0, {}};
-        if (const auto at = swarm_.all().find(peer.node); at != swarm_.all().end()) {
-            told.chunks = at->second.has.set_count();
-            told.complete = at->second.complete;
+        if (const Neighbour* neighbour = swarm_.find(peer.node)) {
+            told.chunks = neighbour->has.set_count();
+            told.complete = neighbour->complete;
         }
         told.asked = static_cast<std::size_t>(std::ranges::count_if(
             requests_.all(), [&](const Request& r) { return r.from == peer.node && r.at_peer; }));

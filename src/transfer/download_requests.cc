@@ -37,14 +37,14 @@ Request& Download::begin_request(Instant now, const NodeId& node, ChunkIndex chu
 
 /// It offers each chunk once, or had no place for this node.
 bool Download::is_rationed(const NodeId& source) const {
-    const auto neighbour = swarm_.all().find(source);
-    return neighbour == swarm_.all().end() || neighbour->second.offering;
+    const Neighbour* neighbour = swarm_.find(source);
+    return neighbour == nullptr || neighbour->offering;
 }
 
 bool Download::is_stalled(Instant now, const NodeId& at) const {
     const bool rationed = is_rationed(at);
-    const auto source = swarm_.all().find(at);
-    if (rationed && (source == swarm_.all().end() || !source->second.complete)) return false;
+    const Neighbour* source = swarm_.find(at);
+    if (rationed && (source == nullptr || !source->complete)) return false;
     Stall stall{.source_offers = rationed,
                 .age = now - since_,
                 .stood = context_.standstill.stood(now),

@@ -22,10 +22,10 @@ void Download::mark_stale(Instant now) {
 bool Download::lags(const NodeId& node) const {
     const Peer* peer = context_.find_peer(node);
     if (peer == nullptr) return false;
-    const auto neighbour = swarm_.all().find(node);
+    const Neighbour* neighbour = swarm_.find(node);
     const Lag lag{.on_probation = peer->on_probation(),
                   .stale_now = requests_.stale_at(node),
-                  .was_stale = neighbour != swarm_.all().end() && neighbour->second.was_stale,
+                  .was_stale = neighbour != nullptr && neighbour->was_stale,
                   .service = peer->service()};
     return lag.lags(pacing_.tau());
 }
@@ -91,8 +91,8 @@ void Download::hedge(Instant now, Outbox& out) {
 bool Download::is_in_doubt(const Request& request) const {
     if (request.got >= kSignOfLife) return false;
     if (request.doubtful) return true;
-    const auto source = swarm_.all().find(request.from);
-    return !request.offered && source != swarm_.all().end() && FetcherChoice::is_fetcher(source->second);
+    const Neighbour* source = swarm_.find(request.from);
+    return !request.offered && source != nullptr && FetcherChoice::is_fetcher(*source);
 }
 
 Instant Download::standstill_due(const Request& request, CopyFrom whom) const {

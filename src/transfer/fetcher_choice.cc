@@ -14,8 +14,8 @@ std::optional<ChunkIndex> FetcherChoice::chunk_of(const Neighbour& fetcher) cons
     if (const auto open = picker.first(fetcher.has, {0, usable_end})) return open;
     for (const Request& request : requests.all()) {
         // Only behind a peer that does not offer: two that do could hand a chunk to each other for ever.
-        const auto asked = swarm.all().find(request.from);
-        if (asked == swarm.all().end() || asked->second.offering) continue;
+        const Neighbour* asked = swarm.find(request.from);
+        if (asked == nullptr || asked->offering) continue;
         if (request.trial || !fetcher.has.has(request.chunk)) continue;
         if (now >= standstill.due_at_fetcher(silent_after, requests.last_sent(request.chunk))) return request.chunk;
     }

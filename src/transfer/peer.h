@@ -118,22 +118,24 @@ class Peer {
     static constexpr std::size_t kSamples = 16;
     static constexpr Duration kToldFor = 60s;  // longer than from one scrape of the metrics to the next
 
-    NodeId id_;
-    Duration rtt_{};
-    Duration service_{};
-    std::array<Duration, kSamples> samples_{};
-    std::size_t sample_count_ = 0;
+    // Side by side, since they are read of every neighbour with every message.
+    Instant avoid_until_{};
+    Instant quarantine_until_{};
     std::size_t outstanding_ = 0;
     Instant quiet_since_{};
+    Duration service_{};
     bool probation_ = false;
     bool moved_ = false;
+
+    NodeId id_;
+    Duration rtt_{};
+    std::array<Duration, kSamples> samples_{};
+    std::size_t sample_count_ = 0;
     Instant silent_until_{};
     Instant overdue_until_{};
     Instant slow_until_{};
     bool gave_since_overdue_ = false;
     Instant refused_at_{};
-    Instant avoid_until_{};
-    Instant quarantine_until_{};
     Instant convicted_until_{};
     Duration quarantine_span_{};
 };

@@ -24,21 +24,20 @@ bool has_stopped(Said said) {
 }  // namespace
 
 void Swarm::on_candidate(const NodeId& node, bool complete, bool guessed) {
-    const auto it = candidates_.find(node);
-    if (it != candidates_.end()) {
+    if (Candidate* known = candidates_.find(node)) {
         // What it said when it was guessed is older than the word of who names it now.
-        if (!guessed && this->guessed(node)) it->second = {};
-        it->second.complete = it->second.complete || complete;
+        if (!guessed && this->guessed(node)) *known = {};
+        known->complete = known->complete || complete;
         return;
     }
-    if (candidates_.size() < kCandidatesMax) candidates_[node] = {.complete = complete, .named = !guessed};
+    if (candidates_.size() < kCandidatesMax) candidates_.ensure(node) = {.complete = complete, .named = !guessed};
 }
 
 bool Swarm::guessed(const NodeId& node) const {
-    const auto candidate = candidates_.find(node);
-    if (candidate == candidates_.end() || candidate->second.named || candidate->second.banned) return false;
-    const auto neighbour = neighbours_.find(node);
-    return neighbour == neighbours_.end() || !neighbour->second.answered;
+    const Candidate* candidate = candidates_.find(node);
+    if (candidate == nullptr || candidate->named || candidate->banned) return false;
+    const Neighbour* neighbour = find(node);
+    return neighbour == nullptr || !neighbour->answered;
 }
 
 std::vector<NodeId> Swarm::dial(Instant now, Context& context, bool behind_gateways) {
@@ -112,8 +111,8 @@ std::optional<NodeId> Swarm::dial_any(Instant now, Context& context, bool named_
 }
 
 bool Swarm::dial_this(Instant now, const NodeId& node, const Context& context) {
-    const auto candidate = candidates_.find(node);
-    if (candidate == candidates_.end() || !may_dial(now, node, candidate->second, context)) return false;
+    const Candidate* candidate = candidates_.find(node);
+    if (candidate == nullptr || !may_dial(now, node, *candidate, context)) return false;
     if (dialled() >= context.options.dial + kSeedsDialled) return false;
     add_dialled(now, node, context);
     return true;
@@ -127,7 +126,7 @@ bool Swarm::may_dial(Instant now, const NodeId& node, const Candidate& candidate
 }
 
 void Swarm::add_dialled(Instant now, const NodeId& node, const Context& context) {
-    Neighbour& neighbour = neighbours_[node];
+    Neighbour& neighbour = neighbours_.ensure(node);
     neighbour.since = now;
     neighbour.dialled = true;
     neighbour.far = !context.near(node);
@@ -148,8 +147,7 @@ std::optional<NodeId> Swarm::distant_seed(Instant now, Context& context) const {
 bool Swarm::let_in(Instant now, const NodeId& node, const Context& context) {
     if (neighbours_.contains(node)) return true;
     if (banned(node) || !has_place(context.options)) return false;
-    neighbours_[node].since = now;
-    neighbours_[node].far = !context.near(node);
+    neighbours_.ensure(node) = {.since = now, .far = !context.near(node)};
     on_candidate(node, false);
     return true;
 }
@@ -157,12 +155,11 @@ bool Swarm::let_in(Instant now, const NodeId& node, const Context& context) {
 void Swarm::remove(Instant now, const NodeId& node, Duration back_off) {
     const bool named = !guessed(node);
     neighbours_.erase(node);
-    const auto it = candidates_.find(node);
-    if (it == candidates_.end()) return;
-    Candidate& candidate = it->second;
-    candidate.named = named;
-    candidate.not_before = now + back_off * (1 << std::min(candidate.failures, 5U));
-    ++candidate.failures;
+    Candidate* candidate = candidates_.find(node);
+    if (candidate == nullptr) return;
+    candidate->named = named;
+    candidate->not_before = now + back_off * (1 << std::min(candidate->failures, 5U));
+    ++candidate->failures;
 }
 
 void Swarm::on_no_place(Instant now) {
@@ -170,8 +167,7 @@ void Swarm::on_no_place(Instant now) {
 }
 
 void Swarm::dial_again_by(const NodeId& node, Instant latest) {
-    const auto it = candidates_.find(node);
-    if (it != candidates_.end()) it->second.not_before = std::min(it->second.not_before, latest);
+    if (Candidate* candidate = candidates_.find(node)) candidate->not_before = std::min(candidate->not_before, latest);
 }
 
 void Swarm::dial_all_again_by(Instant latest) {
@@ -181,17 +177,15 @@ void Swarm::dial_all_again_by(Instant latest) {
 
 void Swarm::ban(const NodeId& node) {
     neighbours_.erase(node);
-    if (candidates_.size() < 2 * kCandidatesMax) candidates_[node].banned = true;
+    if (candidates_.size() < 2 * kCandidatesMax) candidates_.ensure(node).banned = true;
 }
 
 void Swarm::forgive(const NodeId& node) {
-    const auto it = candidates_.find(node);
-    if (it != candidates_.end()) it->second = Candidate{it->second.complete, false, {}, 0, Said::not_asked};
+    if (Candidate* candidate = candidates_.find(node)) *candidate = {.complete = candidate->complete};
 }
 
 void Swarm::note(const NodeId& node, Said said) {
-    const auto it = candidates_.find(node);
-    if (it != candidates_.end()) it->second.said = said;
+    if (Candidate* candidate = candidates_.find(node)) candidate->said = said;
 }
 
 std::vector<PeerSaid> Swarm::said() const {
@@ -199,10 +193,10 @@ std::vector<PeerSaid> Swarm::said() const {
     for (const auto& [node, candidate] : candidates_) {
         if (guessed(node)) continue;
         Said said = candidate.banned ? Said::refused : candidate.said;
-        if (const auto at = neighbours_.find(node); at != neighbours_.end()) {
+        if (const Neighbour* neighbour = find(node)) {
             // One that was lost is asked again, and is told of as lost until a chunk comes from it.
             const bool kept = said == Said::busy || said == Said::link_lost || said == Said::no_answer;
-            said = kept ? said : at->second.answered ? Said::answers : Said::waited_for;
+            said = kept ? said : neighbour->answered ? Said::answers : Said::waited_for;
         }
         all.push_back({node, said});
     }
@@ -210,38 +204,32 @@ std::vector<PeerSaid> Swarm::said() const {
     return all;
 }
 
-Neighbour* Swarm::find(const NodeId& node) {
-    const auto it = neighbours_.find(node);
-    return it == neighbours_.end() ? nullptr : &it->second;
-}
-
 bool Swarm::banned(const NodeId& node) const {
-    const auto it = candidates_.find(node);
-    return it != candidates_.end() && it->second.banned;
+    const Candidate* candidate = candidates_.find(node);
+    return candidate != nullptr && candidate->banned;
 }
 
 bool Swarm::is_new(const NodeId& node) const {
-    const auto it = candidates_.find(node);
-    if (it == candidates_.end()) return candidates_.size() < kCandidatesMax;
-    return !neighbours_.contains(node) && !it->second.banned && it->second.failures == 0;
+    const Candidate* candidate = candidates_.find(node);
+    if (candidate == nullptr) return candidates_.size() < kCandidatesMax;
+    return !neighbours_.contains(node) && !candidate->banned && candidate->failures == 0;
 }
 
 bool Swarm::listed_complete(const NodeId& node) const {
-    const auto it = candidates_.find(node);
-    return it != candidates_.end() && it->second.complete;
+    const Candidate* candidate = candidates_.find(node);
+    return candidate != nullptr && candidate->complete;
 }
 
 bool Swarm::likely_complete(const NodeId& node) const {
-    const auto it = candidates_.find(node);
-    if (it == candidates_.end()) return false;
-    const Candidate& candidate = it->second;
-    return candidate.complete && candidate.said != Said::link_lost && candidate.said != Said::no_answer;
+    const Candidate* candidate = candidates_.find(node);
+    if (candidate == nullptr) return false;
+    return candidate->complete && candidate->said != Said::link_lost && candidate->said != Said::no_answer;
 }
 
 bool Swarm::is_seed(const NodeId& node, const Candidate& candidate) const {
     if (candidate.banned) return false;
-    const auto it = neighbours_.find(node);
-    return candidate.complete || (it != neighbours_.end() && it->second.complete);
+    const Neighbour* neighbour = find(node);
+    return candidate.complete || (neighbour != nullptr && neighbour->complete);
 }
 
 std::uint32_t Swarm::seeds() const {
@@ -250,9 +238,8 @@ std::uint32_t Swarm::seeds() const {
 }
 
 std::uint32_t Swarm::place_of(const NodeId& node) const {
-    return static_cast<std::uint32_t>(std::count_if(
-        candidates_.begin(), candidates_.lower_bound(node),
-        [&](const auto& entry) { return is_seed(entry.first, entry.second); }));
+    return static_cast<std::uint32_t>(std::ranges::count_if(
+        candidates_, [&](const auto& entry) { return entry.first < node && is_seed(entry.first, entry.second); }));
 }
 
 std::size_t Swarm::known() const {

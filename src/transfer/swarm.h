@@ -4,13 +4,13 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <vector>
 
 #include "base/chunk_map.h"
 #include "base/ids.h"
 #include "base/instant.h"
+#include "base/node_map.h"
 #include "transfer/context.h"
 #include "transfer/explain.h"
 
@@ -84,9 +84,10 @@ class Swarm {
     /// Of everybody that could be a source, but for guesses; those that answer first.
     [[nodiscard]] std::vector<PeerSaid> said() const;
 
-    [[nodiscard]] Neighbour* find(const NodeId& node);
-    [[nodiscard]] std::map<NodeId, Neighbour>& all() { return neighbours_; }
-    [[nodiscard]] const std::map<NodeId, Neighbour>& all() const { return neighbours_; }
+    [[nodiscard]] Neighbour* find(const NodeId& node) { return neighbours_.find(node); }
+    [[nodiscard]] const Neighbour* find(const NodeId& node) const { return neighbours_.find(node); }
+    [[nodiscard]] NodeMap<Neighbour>& all() { return neighbours_; }
+    [[nodiscard]] const NodeMap<Neighbour>& all() const { return neighbours_; }
     [[nodiscard]] bool banned(const NodeId& node) const;
     /// It never was a neighbour, nor dialled; and there is room to remember it.
     [[nodiscard]] bool is_new(const NodeId& node) const;
@@ -131,8 +132,8 @@ class Swarm {
     [[nodiscard]] std::size_t dialled() const;
     [[nodiscard]] bool is_seed(const NodeId& node, const Candidate& candidate) const;
 
-    std::map<NodeId, Candidate> candidates_;
-    std::map<NodeId, Neighbour> neighbours_;
+    NodeMap<Candidate> candidates_;
+    NodeMap<Neighbour> neighbours_;
     Instant next_whole_copy_{};  // of dial_whole_copy()
     unsigned refusals_ = 0;      // for want of a place
     Instant search_again_{};

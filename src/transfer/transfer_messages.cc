@@ -40,9 +40,8 @@ void Transfer::Impl::on_interest(Instant now, const NodeId& from, const wire::In
 }
 
 void Transfer::Impl::tell_seeder(Instant now, const NodeId& from, const Download& download, bool anew, Outbox& out) {
-    const auto& all = download.swarm().all();
-    if (const auto it = all.find(from); it != all.end()) {
-        seeder.on_neighbour(now, download.digest(), from, it->second, anew, out);
+    if (const Neighbour* neighbour = download.swarm().find(from)) {
+        seeder.on_neighbour(now, download.digest(), from, *neighbour, anew, out);
     }
 }
 

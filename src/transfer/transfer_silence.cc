@@ -40,7 +40,7 @@ void Transfer::Impl::judge_silence(Instant now, Outbox& out) {
 Instant Transfer::Impl::next_silence() const {
     Instant next = context.unanswered.next_deadline(patience_of(context));
     for (const NodeId& node : context.waited_for) {
-        const Peer& peer = context.peers.at(node);
+        const Peer& peer = *context.find_peer(node);
         next = std::min(next, peer.silent_since() + (peer.moved() ? context.drop_after(node) : context.silent_after()));
     }
     return next;

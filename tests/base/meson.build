@@ -7,6 +7,7 @@ test('base', executable(
   'log_test.cc',
   'metrics_test.cc',
   'multi_buffer_test.cc',
+  'node_map_test.cc',
   'owner_table_test.cc',
   'owners_test.cc',
   'pacer_test.cc',

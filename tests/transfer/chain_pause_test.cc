@@ -22,7 +22,7 @@ struct Paused {
                      .source_in_sight = true};
 
     explicit Paused(std::size_t links = 8, bool authority = true) {
-        for (unsigned n = 1; n <= 9; ++n) swarm.all()[node(n)].answered = true;
+        for (unsigned n = 1; n <= 9; ++n) swarm.all().ensure(node(n)).answered = true;
         trust.on_links(node(1), authority, 0, Bytes(links * 32, std::byte{1}));
         if (!authority) trust.on_links(node(9), false, 0, Bytes(links * 32, std::byte{1}));
     }
@@ -37,9 +37,9 @@ struct Paused {
 
 TEST_CASE("a whole chain is at a dead end when a third of the neighbours have left it, and nothing has come since") {
     Paused one;
-    for (const unsigned n : {2U, 3U}) one.swarm.all()[node(n)].withdrew = true;
+    for (const unsigned n : {2U, 3U}) one.swarm.all().ensure(node(n)).withdrew = true;
     CHECK_FALSE(one.after(1s).at_dead_end());
-    one.swarm.all()[node(4)].withdrew = true;
+    one.swarm.all().ensure(node(4)).withdrew = true;
     CHECK_FALSE(one.after(99ms).at_dead_end());
     CHECK(one.after(100ms).at_dead_end());
     one.pause.first_hand = true;  // the registry will tell

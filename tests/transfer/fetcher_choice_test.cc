@@ -18,8 +18,8 @@ struct Standing {
 
     Standing() {
         for (ChunkIndex i = 0; i < 10; ++i) fetcher.has.set(i);
-        swarm.all()[node(1)] = fetcher;
-        swarm.all()[node(2)] = {.answered = true, .has = ChunkMap(64)};
+        swarm.all().ensure(node(1)) = fetcher;
+        swarm.all().ensure(node(2)) = {.answered = true, .has = ChunkMap(64)};
     }
 };
 
@@ -42,7 +42,7 @@ TEST_CASE("with nothing open it is asked for a second copy, behind a peer that d
     Request& request = one.requests.all().emplace_back(Request{.from = node(2), .chunk = 4, .sent = one.now - 50ms});
     CHECK(one.choice.chunk_of(one.fetcher) == 4U);
     SUBCASE("not at once") { request.sent = one.now - 49ms; }
-    SUBCASE("not behind one that offers") { one.swarm.all()[node(2)].offering = true; }
+    SUBCASE("not behind one that offers") { one.swarm.all().ensure(node(2)).offering = true; }
     CHECK_FALSE(one.choice.chunk_of(one.fetcher));
 }
 

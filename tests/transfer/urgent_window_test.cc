@@ -25,17 +25,17 @@ TEST_CASE("one request at a time is for readers") {
 TEST_CASE("a reader is out of turn where no downloader has three of the sixteen chunks before") {
     Swarm swarm;
     ChunkMap have(100);
-    swarm.all()[node(1)] = {.answered = true, .has = ChunkMap(100, true), .complete = true};
-    swarm.all()[node(2)] = {.answered = true, .has = ChunkMap(100)};
+    swarm.all().ensure(node(1)) = {.answered = true, .has = ChunkMap(100, true), .complete = true};
+    swarm.all().ensure(node(2)) = {.answered = true, .has = ChunkMap(100)};
     CHECK_FALSE(UrgentWindow::out_of_turn(15, have, swarm));
     CHECK(UrgentWindow::out_of_turn(16, have, swarm));
-    for (const ChunkIndex i : {30U, 35U, 40U}) swarm.all()[node(2)].has.set(i);
+    for (const ChunkIndex i : {30U, 35U, 40U}) swarm.all().ensure(node(2)).has.set(i);
     CHECK_FALSE(UrgentWindow::out_of_turn(46, have, swarm));
     CHECK(UrgentWindow::out_of_turn(47, have, swarm));
 
     // What it has taken from here says nothing of the source's offers.
     for (ChunkIndex i = 60; i < 70; ++i) have.set(i);
-    for (const ChunkIndex i : {65U, 66U, 67U}) swarm.all()[node(2)].has.set(i);
+    for (const ChunkIndex i : {65U, 66U, 67U}) swarm.all().ensure(node(2)).has.set(i);
     CHECK(UrgentWindow::out_of_turn(70, have, swarm));
 }
 
