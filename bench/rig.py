@@ -30,6 +30,7 @@ MIB = 1 << 20
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 PR_SET_PDEATHSIG = 1
 CLONE_NEWNET = 0x40000000
+ADDR_NO_RANDOMIZE = 0x40000
 
 
 def say(text=""):
@@ -215,6 +216,13 @@ def die_with_parent():
     ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGTERM)
 
 
+def _as_server():
+    """All at the same addresses, where the kernel lets us: dozens share the branch predictor of a processor, and each
+    would have one of its own in a cluster (docs/decisions/0062)."""
+    die_with_parent()
+    ctypes.CDLL(None).personality(ADDR_NO_RANDOMIZE)
+
+
 class Rig:
     """`with Rig("name") as rig:` a work directory, namespaces and servers, all gone at the end."""
 
@@ -291,7 +299,7 @@ class Rig:
         words = [*(["ip", "netns", "exec", ns] if ns else []), *command]
         with open(log or os.devnull, "a") as out:
             process = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=out, stderr=out,
-                                       preexec_fn=die_with_parent)
+                                       preexec_fn=_as_server)
         self.processes.append(process)
         return process
 
