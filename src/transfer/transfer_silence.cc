@@ -40,8 +40,10 @@ void Transfer::Impl::judge_silence(Instant now, Outbox& out) {
 Instant Transfer::Impl::next_silence() const {
     Instant next = context.unanswered.next_deadline(patience_of(context));
     for (const NodeId& node : context.waited_for) {
-        const Peer& peer = *context.find_peer(node);
-        next = std::min(next, peer.silent_since() + (peer.moved() ? context.drop_after(node) : context.silent_after()));
+        const Peer* peer = context.find_peer(node);
+        FR_ASSERT(peer != nullptr);
+        const Duration patience = peer->moved() ? context.drop_after(node) : context.silent_after();
+        next = std::min(next, peer->silent_since() + patience);
     }
     return next;
 }
