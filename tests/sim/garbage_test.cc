@@ -102,6 +102,9 @@ struct Garbage {
         if (!begun || !upload(pusher)) return "the layer is not pushed";
         mesh.world.run_for(1s);
         if (!is_home(pusher) || !is_home(second)) return "the layer is not on the homes that were meant";
+        // A look of their own may have fallen into the push, before the link: the grace would count from there.
+        if (!look(pusher) || !look(second)) return "a look is under way";
+        mesh.world.run_for(100ms);
         if (!unlink()) return "the layer is not unlinked";
         mesh.world.run_for(500ms);  // the third owner hears of it, too
         for (const Duration later : {Duration(kGrace - 1500ms), Duration(1700ms)}) {

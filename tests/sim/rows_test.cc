@@ -197,6 +197,37 @@ TEST_CASE("most nodes were away for days: what the others deleted stays deleted,
     }
 }
 
+TEST_CASE("a new node loses power as soon as it has a row, and later meets one of four others: it tells no old tag") {
+    int owned = 0;
+    for (std::uint64_t seed = 1; seed <= 6; ++seed) {
+        INFO(seed);
+        SmallMesh mesh(seed, 5);
+        SimNode& newcomer = *mesh.nodes[4];
+        for (std::size_t i = 0; i < 4; ++i) REQUIRE(mesh.nodes[i]->start({mesh.nodes[0]->gossip()}));
+        mesh.world.run_for(20s);
+        mesh.tag(0, 1s);
+        REQUIRE(newcomer.start({mesh.nodes[0]->gossip()}));
+        const auto has_row = [&] { return newcomer.core().repo().stats().rows > 0; };
+        for (int step = 0; step < 900 && !has_row(); ++step) mesh.world.run_for(1ms);
+        if (!has_row()) continue;  // it is no owner
+        ++owned;
+        mesh.world.run_for(50ms);
+        newcomer.power_cut();
+        mesh.world.run_for(5s);
+        mesh.tag(0, 1s);
+        REQUIRE(mesh.all_acknowledged());
+
+        for (std::size_t i = 0; i < 4; ++i) mesh.nodes[i]->power_cut();
+        for (const std::size_t i : {1U, 4U}) REQUIRE(mesh.nodes[i]->start({mesh.nodes[0]->gossip()}));
+        mesh.read_for(20);
+        for (const std::size_t i : {0U, 2U, 3U}) REQUIRE(mesh.nodes[i]->start({mesh.nodes[0]->gossip()}));
+        mesh.world.run_for(20s);
+        CHECK(mesh.seen() == 5);
+        CHECK(mesh.world.failure().value_or("") == "");
+    }
+    CHECK(owned > 0);
+}
+
 TEST_CASE("one owner missed a tag, one is away, one has a new disk: the tag is seen or nothing is said") {
     survives(lost_disk_while_another_is_away);
 }

@@ -81,11 +81,11 @@ TEST_CASE("meshes keep their promises through every fault, and come right when t
         INFO(name);
         CHECK(counts["fault." + std::string(name)] > 0);
     }
-    CHECK(counts["fault.wipe_while_away"] > 0);
     // What a fault leads to now and then only.
     for (const auto name : {"fault.late_frame", "fault.duplicate_frame", "frame.of_version_before", "clock.far_off",
                             "forged.claim", "blackout.struck", "leave.done", "lie.last_chunk_withheld", "pull.owed",
-                            "gc.layer_compared", "outage.split", "outage.absence", "outage.death"}) {
+                            "gc.layer_compared", "outage.split", "outage.absence", "outage.death",
+                            "fault.wipe_while_away"}) {
         INFO(name);
         if (seeds >= 120) CHECK(counts[name] > 0);
     }

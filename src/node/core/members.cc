@@ -271,6 +271,7 @@ void Core::member_changed(const Member& member, bool replaced) {
         parts_.net.close_older_boots(member.id, member.boot_epoch);
         downloads_.first_hand().on_started_anew(member.id);
     }
+    const bool is_first = known == nullptr && member.reachable() && parts_.owners.size() == 1;
     parts_.owners.on_member(now, member);
     parts_.net.set_time_in_line(time_in_line());
     parts_.directory.on_member(now, member, parts_.directory_out);
@@ -281,12 +282,14 @@ void Core::member_changed(const Member& member, bool replaced) {
         foreign_peer_.clear();
         alone_until_ = {};  // it has met its mesh: who dies now is dead, not unmet
     }
-    if (started_) save_peers_at_ = std::min(save_peers_at_, now + kSavePeersSoon);
     parts_.transfer.on_member(now, member, parts_.transfer_out);
     homes_.on_member(member);
     touches_.on_member(member);
     // What only a replaced member had may come back with it: a home goes on missing it for as long as it would.
     if (!replaced) gc_.on_member(member);
+    // Before any of its rows: with rows and no peer on its disk a node would answer as a mesh of its own.
+    if (started_ && is_first) save_peers();
+    if (started_) save_peers_at_ = std::min(save_peers_at_, now + kSavePeersSoon);
 }
 
 Status Core::may_speak() const {
