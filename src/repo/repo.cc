@@ -53,6 +53,8 @@ struct Repo::Parts {
     void on_put(const NodeId& from, const wire::RepoPut& put, Outbox& out) {
         using Answer = wire::RepoPutAck::Answer;
         if (put.rows.empty()) return;  // no member sends that; there is nothing to keep or to answer for
+        // Its writer is not known here yet, and says it again. Rows must not be on the disk before any peer is.
+        if (mesh.table.candidates().size() <= 1) return;
         const auto answer = [&](Answer a, HlcTime newest, std::string text) {
             if (put.request == 0) return;
             auto ack = wire::RepoPutAck{put.request, a, newest, std::move(text), {}, false};

@@ -452,11 +452,8 @@ TEST_CASE("a new node that was given a row before it knew of anybody does not an
     wire::RepoPut put;
     put.rows.push_back({"app", "t/v1", {}, node.wall << 16U, node_id(4), false});
     node.hear(4, put);
-    for (const Action& action : std::exchange(node.out, {})) {
-        const auto* persist = std::get_if<Persist>(&action);
-        if (persist != nullptr) node.core.on_persisted(node.now, persist->token, {}, node.out);
-    }
-    REQUIRE(node.core.stats().rows == 1);
+    // Nor after a loss of power, which would leave it with that row and no peer.
+    CHECK(std::ranges::none_of(node.out, [](const Action& action) { return std::holds_alternative<Persist>(action); }));
     node.tell(1);
     node.core.on_unreachable(node.now, node_id(1), node.out);
     CHECK(node.core.stats().shards_copying == node.core.stats().shards_owned);

@@ -228,6 +228,62 @@ TEST_CASE("a new node loses power as soon as it has a row, and later meets one o
     CHECK(owned > 0);
 }
 
+TEST_CASE("two nodes lose power when two others have just joined them: back by themselves, they tell no old tag") {
+    // They had only each other on their disks, and the newcomers went on with their word.
+    int went_on = 0;
+    for (std::uint64_t seed = 1; seed <= 12; ++seed) {
+        INFO(seed);
+        SmallMesh mesh(seed, 4);
+        const auto start = [&](std::size_t i) { REQUIRE(mesh.nodes[i]->start({mesh.nodes[0]->gossip()})); };
+        for (const std::size_t i : {0U, 1U}) start(i);
+        mesh.world.run_for(20s);
+        mesh.tag(0, 5s);
+        for (const std::size_t i : {2U, 3U}) start(i);
+        const auto has_copied = [&](std::size_t i) {
+            const auto rows = mesh.nodes[i]->core().repo().stats();
+            return rows.rows > 0 && rows.shards_copying == 0;
+        };
+        for (int step = 0; step < 900 && !(has_copied(2) && has_copied(3)); ++step) mesh.world.run_for(1ms);
+        if (!has_copied(2) || !has_copied(3)) continue;  // not both are owners
+        for (const std::size_t i : {0U, 1U}) mesh.nodes[i]->power_cut();
+        mesh.tag(2, 10s);
+        went_on += mesh.all_acknowledged();
+
+        for (const std::size_t i : {2U, 3U}) mesh.nodes[i]->power_cut();
+        for (const std::size_t i : {0U, 1U}) start(i);
+        mesh.read_for(20);
+        CHECK(mesh.world.failure().value_or("") == "");
+    }
+    CHECK(went_on > 0);
+}
+
+TEST_CASE("two new nodes lose power as soon as they have a row, and later meet only each other: they tell no old tag") {
+    // With one peer on their disks they would be two of a mesh of three, whose survivors answer.
+    int owned = 0;
+    for (std::uint64_t seed = 1; seed <= 20; ++seed) {
+        INFO(seed);
+        SmallMesh mesh(seed, 6);
+        for (std::size_t i = 0; i < 4; ++i) REQUIRE(mesh.nodes[i]->start({mesh.nodes[0]->gossip()}));
+        mesh.world.run_for(20s);
+        mesh.tag(0, 1s);
+        for (const std::size_t i : {4U, 5U}) REQUIRE(mesh.nodes[i]->start({mesh.nodes[0]->gossip()}));
+        const auto has_row = [&](std::size_t i) { return mesh.nodes[i]->core().repo().stats().rows > 0; };
+        for (int step = 0; step < 900 && !has_row(4) && !has_row(5); ++step) mesh.world.run_for(1ms);
+        if (!has_row(4) && !has_row(5)) continue;  // neither is an owner
+        mesh.world.run_for(50ms);
+        for (const std::size_t i : {4U, 5U}) mesh.nodes[i]->power_cut();
+        mesh.world.run_for(5s);
+        mesh.tag(0, 10s);
+        owned += mesh.all_acknowledged();
+
+        for (std::size_t i = 0; i < 4; ++i) mesh.nodes[i]->power_cut();
+        for (const std::size_t i : {4U, 5U}) REQUIRE(mesh.nodes[i]->start({mesh.nodes[4]->gossip()}));
+        mesh.read_for(20);
+        CHECK(mesh.world.failure().value_or("") == "");
+    }
+    CHECK(owned > 0);
+}
+
 TEST_CASE("one owner missed a tag, one is away, one has a new disk: the tag is seen or nothing is said") {
     survives(lost_disk_while_another_is_away);
 }

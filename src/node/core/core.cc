@@ -109,9 +109,11 @@ void Core::drain() {
         for (auto& action : batch) act(action);
         return true;
     };
-    while (run(parts_.gossip_out) || run(parts_.directory_out) || run(parts_.repo_out) ||
-           run(parts_.transfer_out)) {
-    }
+    do {
+        while (run(parts_.gossip_out)) {
+        }
+        save_new_peers();
+    } while (run(parts_.directory_out) || run(parts_.repo_out) || run(parts_.transfer_out));
     draining_ = false;
     note_caught_up();
     note_whole();

@@ -161,7 +161,9 @@ class Core final : private transfer::LocalBlobs {
     void forget_replaced(const Member& member);
     void report_conflict(const gossip::IdentityConflict& conflict);
     void epoch_spent(BootEpoch seen);
-    void save_peers();
+    void save_new_peers();
+    /// `then`: also when the disk has refused them.
+    void save_peers(std::function<void()> then = {});
     [[nodiscard]] Status may_speak() const;
     void note_caught_up();
     void note_whole();
@@ -211,6 +213,9 @@ class Core final : private transfer::LocalBlobs {
     repo::Token next_token_ = 1;
     directory::LookupId next_ask_ = directory::LookupId{1} << 61U;
     Instant save_peers_at_ = Instant::never();
+    bool met_new_ = false;                    // a member, to be written down before the repo core is heard
+    std::size_t saves_awaited_ = 0;           // of such members
+    std::vector<repo::Send> summaries_held_;  // until those are over
     std::uint64_t whole_changes_ = 0;  // of the owners that repo remembers; saved with the peers
     Instant alone_until_;
     std::map<Endpoint, Member> remembered_;  // from the run before, and not met in this one

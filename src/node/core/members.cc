@@ -271,7 +271,8 @@ void Core::member_changed(const Member& member, bool replaced) {
         parts_.net.close_older_boots(member.id, member.boot_epoch);
         downloads_.first_hand().on_started_anew(member.id);
     }
-    const bool is_first = known == nullptr && member.reachable() && parts_.owners.size() == 1;
+    // In a larger mesh all that it has written down would have to lose power within the same second.
+    const bool is_news = known == nullptr && member.state != MemberState::left && parts_.owners.size() <= kPeersSaved;
     parts_.owners.on_member(now, member);
     parts_.net.set_time_in_line(time_in_line());
     parts_.directory.on_member(now, member, parts_.directory_out);
@@ -287,9 +288,9 @@ void Core::member_changed(const Member& member, bool replaced) {
     touches_.on_member(member);
     // What only a replaced member had may come back with it: a home goes on missing it for as long as it would.
     if (!replaced) gc_.on_member(member);
-    // Before any of its rows: with rows and no peer on its disk a node would answer as a mesh of its own.
-    if (started_ && is_first) save_peers();
-    if (started_) save_peers_at_ = std::min(save_peers_at_, now + kSavePeersSoon);
+    if (!started_) return;
+    met_new_ = met_new_ || is_news;
+    save_peers_at_ = std::min(save_peers_at_, now + kSavePeersSoon);
 }
 
 Status Core::may_speak() const {
@@ -331,7 +332,19 @@ void Core::note_whole() {
     save_peers_at_ = std::min(save_peers_at_, parts_.now() + kSavePeersSoon);
 }
 
-void Core::save_peers() {
+/// Who comes back with fewer peers than it had rows from, or gave its word to, takes them for the whole mesh. Rows
+/// reach the disk behind this write, and Summaries wait for it.
+void Core::save_new_peers() {
+    if (!std::exchange(met_new_, false)) return;
+    ++saves_awaited_;
+    save_peers([this] {
+        if (--saves_awaited_ > 0) return;
+        for (auto& send : std::exchange(summaries_held_, {})) parts_.repo_out.emplace_back(std::move(send));
+        drain();
+    });
+}
+
+void Core::save_peers(std::function<void()> then) {
     save_peers_at_ = parts_.now() + kSavePeersEvery;
     const auto memory = parts_.repo.memory();
     const auto& whole = memory.whole;
@@ -359,8 +372,9 @@ void Core::save_peers() {
         const Duration so_long = missed.before + (parts_.now() - missed.since);
         records.push_back({id, encode_missed({missed.name, so_long, missed.gossip, missed.epoch})});
     }
-    parts_.store.save_peers(std::move(records), [](Status status) {
+    parts_.store.save_peers(std::move(records), [then = std::move(then)](Status status) {
         if (!status) log::warn("peers.not_saved", {{"why", describe(status.error())}});
+        if (then) then();
     });
 }
 

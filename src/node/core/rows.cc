@@ -8,6 +8,7 @@ namespace fastreg::node {
 namespace {
 
 constexpr Duration kEraseAgain = 60s;  // after an error of the disk
+constexpr std::size_t kSummariesHeld = 1024;  // more count as lost, and are asked for again
 
 store::Row to_store(const repo::Row& row) {
     return {row.repository, row.key, row.value, row.hlc, row.writer, row.tombstone};
@@ -63,7 +64,9 @@ void Core::write_rows(std::string_view repository, std::vector<repo::Change> cha
 
 void Core::act(repo::Action& action) {
     if (auto* send = std::get_if<repo::Send>(&action)) {
-        if (!parts_.send_directory(send->to, wire::encode(send->message))) {
+        if (saves_awaited_ > 0 && std::holds_alternative<wire::RepoSummary>(send->message)) {
+            if (summaries_held_.size() < kSummariesHeld) summaries_held_.push_back(std::move(*send));
+        } else if (!parts_.send_directory(send->to, wire::encode(send->message))) {
             parts_.repo.on_unreachable(parts_.now(), send->to, parts_.repo_out);
         }
     } else if (auto* rows = std::get_if<repo::Persist>(&action)) {
