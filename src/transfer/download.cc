@@ -48,8 +48,8 @@ void Download::set_size(Instant now, std::uint64_t size, Outbox& out) {
 }
 
 void Download::settle_size(Instant now, Outbox& out) {
-    // Two that agree, or the only ones that could be asked.
-    if (size_ || size_claims_.empty()) return;
+    // Two that agree, or the only ones that could be asked; and none before the directory, for anybody may dial.
+    if (size_ || size_claims_.empty() || in_line_until_ != Instant{}) return;
     std::map<std::uint64_t, std::size_t> votes;
     for (const auto& [node, size] : size_claims_) ++votes[size];
     const auto best = std::ranges::max_element(
@@ -89,7 +89,7 @@ void Download::on_opened(Instant now, const Status& status, ChunkMap have, Outbo
 }
 
 void Download::finish_if_complete(Outbox& out) {
-    if (over_ || !complete() || !trust_.whole()) return;
+    if (over_ || !whole()) return;
     const ByteView links = trust_.links();
     auto chain = Chain::from_bytes(digest_.alg, grid_, Bytes(links.begin(), links.end()));
     FR_ASSERT(chain.has_value());  // the grid and the length are our own

@@ -101,7 +101,9 @@ class Download {
     /// Nothing to ask for until something happens; the facade's note to itself.
     bool idle = false;
     LimitShare::Tag limit_tag = 0;  // the facade's, too
-    [[nodiscard]] bool complete() const { return size_ && opened_ && window_ == 0 && have_.full(); }
+    /// All chunks and all links; a resumed file may have the first without the second.
+    [[nodiscard]] bool whole() const { return has_all_chunks() && trust_.whole(); }
+    [[nodiscard]] bool has_all_chunks() const { return size_ && opened_ && window_ == 0 && have_.full(); }
     [[nodiscard]] std::uint64_t verified_run(std::uint64_t offset) const;
     [[nodiscard]] std::size_t counted() const { return requests_.counted(); }
     [[nodiscard]] OnlyCopies& only_copies() { return only_copies_; }
@@ -192,6 +194,7 @@ class Download {
     [[nodiscard]] std::vector<Choice> offering_sources(Instant now);
     /// Whom to ask for the chunk that a reader waits for and none of choices() has: a whole copy that offers others.
     [[nodiscard]] std::optional<NodeId> source_for_reader(Instant now, ChunkIndex head);
+    [[nodiscard]] bool has_likelier_giver(Instant now, const NodeId& node, ChunkIndex chunk) const;
     bool take_offer(Instant now, Outbox& out);
     bool ask_window(Instant now, const std::vector<Choice>& peers, Outbox& out);
     bool ask_next(Instant now, const std::vector<Choice>& peers, Outbox& out);

@@ -99,7 +99,7 @@ void Download::ask_for_chain(Instant now, Outbox& out) {
         return overdue && neighbour.chain_asked != Instant::never() && now >= neighbour.chain_asked + links_within();
     };
     const auto wanted = [&](const Neighbour& neighbour) {
-        return neighbour.complete || has_more_links(neighbour) || limbo_.set_count() != 0 || complete();
+        return neighbour.complete || has_more_links(neighbour) || limbo_.set_count() != 0 || has_all_chunks();
     };
     if (overdue && !trust_.has_room()) {
         trust_.make_room([&](const NodeId& giver) {

@@ -18,7 +18,7 @@ void Download::send_map(const NodeId& node, Outbox& out) const {
     wire::Map map;
     map.digest = digest_;
     map.size = *size_;
-    map.complete = complete() && trust_.whole();
+    map.complete = whole();
     map.first_hand = first_hand();
     map.offering = context_.offering.contains(digest_);
     map.chunks = opened_ && window_ == 0 ? have_ : ChunkMap(grid_.count());

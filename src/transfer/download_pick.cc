@@ -39,7 +39,8 @@ std::optional<Duration> Download::offer_takes() const {
 std::vector<Download::Choice> Download::choices(Instant now, std::size_t source_count) {
     const bool starving = std::ranges::none_of(requests_.all(), [&](const Request& request) {
         const Neighbour* source = swarm_.find(request.from);
-        return request.counted && source != nullptr && !source->offering;
+        return request.counted && source != nullptr && !source->offering &&
+               context_.peer(request.from).asked_in_vain(now) == 0;
     });
     const bool others_to_answer = !pacing_.measured() && std::ranges::any_of(swarm_.all(), [&](const auto& entry) {
         return !entry.second.answered && swarm_.listed_complete(entry.first);
@@ -89,7 +90,7 @@ std::optional<NodeId> Download::source_for_reader(Instant now, ChunkIndex head) 
 }
 
 bool Download::request_one(Instant now, Outbox& out) {
-    if (over_ || !opened_ || complete() || waiting_for_room_) return false;
+    if (over_ || !opened_ || has_all_chunks() || waiting_for_room_) return false;
     if (requests_.landed_count() >= context_.options.outstanding_max) return false;
     std::optional<std::vector<Choice>> sorted;
     const auto peers = [&]() -> const std::vector<Choice>& {
@@ -120,6 +121,14 @@ bool Download::request_one(Instant now, Outbox& out) {
     return false;
 }
 
+bool Download::has_likelier_giver(Instant now, const NodeId& node, ChunkIndex chunk) const {
+    const std::size_t vain = context_.peer(node).asked_in_vain(now);
+    return vain > 0 && std::ranges::any_of(swarm_.all(), [&](const auto& other) {
+        return other.second.answered && other.second.has.has(chunk) &&
+               context_.peer(other.first).asked_in_vain(now) < vain;
+    });
+}
+
 bool Download::take_offer(Instant now, Outbox& out) {
     for (auto& [node, neighbour] : swarm_.all()) {
         auto& offered = neighbour.offered;
@@ -132,7 +141,8 @@ bool Download::take_offer(Instant now, Outbox& out) {
             }
             // Another one that is asked for it may refuse.
             const bool again = !picker_.is_open(chunk);
-            if ((again && !is_held_up(chunk)) || !trust_.usable(chunk) || !context_.peer(node).usable(now)) {
+            if ((again && !is_held_up(chunk)) || !trust_.usable(chunk) || !context_.peer(node).usable(now) ||
+                has_likelier_giver(now, node, chunk)) {
                 ++it;
                 continue;
             }

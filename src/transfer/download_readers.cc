@@ -47,10 +47,9 @@ std::uint64_t Download::verified_run(std::uint64_t offset) const {
 void Download::report_progress(Outbox& out) {
     if (!opened_) return;
     const std::uint64_t prefix = verified_run(0);
-    const bool whole = complete() && trust_.whole();
-    if (prefix == last_prefix_ && !whole) return;
+    if (prefix == last_prefix_ && !whole()) return;
     last_prefix_ = prefix;
-    out.push_back(Progress{digest_, prefix, whole});
+    out.push_back(Progress{digest_, prefix, whole()});
 }
 
 }  // namespace fastreg::transfer

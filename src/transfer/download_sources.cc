@@ -43,7 +43,7 @@ void Download::on_holder(const Holder& holder) {
 
 void Download::on_others(const std::vector<NodeId>& nodes) {
     for (const NodeId& node : nodes) {
-        if (node.known()) on_holder({node, false});
+        if (node.known() && swarm_.takes_hearsay(node)) on_holder({node, false});
     }
 }
 

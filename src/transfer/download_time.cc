@@ -37,6 +37,7 @@ void Download::tick(Instant now, Outbox& out) {
         lose_neighbour(now, node, out);
     }
     dial(now, out);
+    settle_size(now, out);
     reconsider_chain(now, out);
     settle_limbo(out);
     if (over_) return;

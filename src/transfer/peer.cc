@@ -10,6 +10,7 @@ void Peer::on_round_trip(Duration took) {
 }
 
 void Peer::on_chunk_arrived(Duration took) {
+    vain_.on_chunk();
     samples_[sample_count_++ % kSamples] = took;
     gave_since_overdue_ = true;
     add_to_service(took);
@@ -36,6 +37,7 @@ Duration Peer::p90() const {
 }
 
 void Peer::on_request(Instant now) {
+    vain_.on_request(now);
     if (outstanding_++ != 0) return;
     quiet_since_ = now;
     moved_ = false;

@@ -12,6 +12,7 @@
 #include "base/ids.h"
 #include "base/instant.h"
 #include "transfer/options.h"
+#include "transfer/vain_requests.h"
 
 namespace fastreg::transfer {
 
@@ -46,6 +47,8 @@ class Peer {
     void on_request(Instant now);
     void on_request_ended();
     [[nodiscard]] std::size_t outstanding() const { return outstanding_; }
+    /// See VainRequests::count().
+    [[nodiscard]] std::size_t asked_in_vain(Instant now) const { return vain_.count(now, outstanding_); }
     /// Any byte of a chunk; ends a probation.
     void on_byte(Instant now);
     /// Nothing came, and it is not to blame for that: its silence begins anew, a probation goes on.
@@ -124,6 +127,7 @@ class Peer {
     std::size_t outstanding_ = 0;
     Instant quiet_since_{};
     Duration service_{};
+    VainRequests vain_;
     bool probation_ = false;
     bool moved_ = false;
 

@@ -266,7 +266,7 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const wire::GetC
 void Seeder::on_served(Instant now, const NodeId& to, const Digest& digest, ChunkIndex chunk, bool ok,
                        Outbox& out) {
     const auto it = seeds_.find(digest);
-    if (it == seeds_.end()) return;
+    if (it == seeds_.end() || chunk >= it->second.grid.count()) return;  // of a download that had a wrong size
     Seed& seed = it->second;
     seed.used = now;
     if (!ok) {

@@ -26,7 +26,8 @@ std::optional<double> SourceChoice::cost(const Neighbour& neighbour, const Peer&
     if (stale && !few) return {};
     // Who was silent gets its next chance while there is something else to fetch meanwhile.
     const bool risky = stale || (peer.on_probation() && open <= options.endgame_chunks);
-    return peer.cost(tau) * (risky ? kRiskyCost : 1);
+    const auto vain = static_cast<double>(peer.asked_in_vain(now));
+    return peer.cost(tau) * (risky ? kRiskyCost : 1) * std::max(vain * vain, 1.0);
 }
 
 bool SourceChoice::gets_pipeline(const Peer& peer, bool stale) const {

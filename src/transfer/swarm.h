@@ -54,6 +54,10 @@ class Swarm {
   public:
     /// A holder, by the directory or by a busy node's word; or `guessed`, by nobody's.
     void on_candidate(const NodeId& node, bool complete, bool guessed = false);
+    /// A busy node's word of it would not take the room of those that the directory may yet name.
+    [[nodiscard]] bool takes_hearsay(const NodeId& node) const {
+        return candidates_.size() < kHearsayUpTo || candidates_.contains(node);
+    }
     /// Nobody has named it, and it has not said that it has anything.
     [[nodiscard]] bool guessed(const NodeId& node) const;
     /// Whom to dial now; each becomes a neighbour that has not answered. `behind_gateways`: see ZonePlace.
@@ -118,6 +122,7 @@ class Swarm {
 
   private:
     static constexpr std::size_t kCandidatesMax = 512;
+    static constexpr std::size_t kHearsayUpTo = 384;
     struct Candidate {
         bool complete = false;
         bool banned = false;

@@ -94,7 +94,7 @@ void Transfer::Impl::reap(Instant now, Outbox& out) {
             continue;
         }
         const Download& download = *it->second;
-        if (download.complete()) {
+        if (download.whole()) {
             seeder.adopt(now, it->first, *download.size(), download.swarm());
             announce_whole(download, *download.size(), out);
         } else {

@@ -557,3 +557,14 @@ TEST_CASE("a lost source is dialled at growing intervals, but the only one every
     CHECK(dials_in_eight_seconds(true) == 3);
     CHECK(dials_in_eight_seconds(false) == 8);
 }
+
+TEST_CASE("a partial file with all its chunks, whose links nobody gives, is told to nobody as a whole copy") {
+    // The download failed, and the node went on answering as a holder of what it had not.
+    CoreRig rig;
+    rig.start(false, ChunkMap(16, true));
+    rig.wait(60s);
+    REQUIRE(rig.all<Failed>().size() == 1);
+    rig.core.on_message(rig.now, node(1), wire::Interest{rig.digest, rig.grid.blob_size(), 1}, rig.out);
+    CHECK(rig.sent<wire::Map>().empty());
+    CHECK(rig.sent<wire::NotHere>().size() == 1);
+}

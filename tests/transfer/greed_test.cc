@@ -57,4 +57,54 @@ TEST_CASE("a neighbour that offers every chunk is asked for no more than a sourc
     CHECK(rig.all<FetchChunk>().size() == Options{}.inbound_max);
 }
 
+TEST_CASE("a member that names hundreds of nodes that do not exist leaves room for those of the directory") {
+    CoreRig rig;
+    rig.start();
+    for (unsigned n = 1000; n < 3000; ++n) {
+        rig.core.on_message(rig.now, node(1), wire::Busy{77, rig.digest, {node(n)}}, rig.out);
+    }
+    rig.core.on_holders(rig.now, rig.digest, {}, {{node(2), true}}, rig.out);
+    rig.wait(4s);
+    CHECK(std::ranges::any_of(rig.sent<wire::Interest>(), [](const auto& to) { return to.first == node(2); }));
+}
+
+TEST_CASE("who tells a size before the directory has answered does not decide it") {
+    // All honest holders were then shunned for having another.
+    CoreRig rig;
+    rig.core.want(rig.now, rig.digest, {}, {}, {}, rig.out);
+    for (const unsigned n : {1U, 2U}) {
+        rig.core.on_message(rig.now, node(n), wire::Interest{rig.digest, 0, 0}, rig.out);
+        rig.map(n, 12'345);
+    }
+    CHECK(rig.all<OpenPartial>().empty());
+    SUBCASE("the directory knows") {
+        rig.core.on_holders(rig.now, rig.digest, rig.grid.blob_size(), {{node(3), true}}, rig.out);
+        REQUIRE(rig.all<OpenPartial>().size() == 1);
+        CHECK(rig.all<OpenPartial>()[0].size == rig.grid.blob_size());
+    }
+    SUBCASE("nobody else does") {
+        rig.core.on_lookup_failed(rig.now, rig.digest, rig.out);
+        REQUIRE(rig.all<OpenPartial>().size() == 1);
+        CHECK(rig.all<OpenPartial>()[0].size == 12'345);
+    }
+}
+
+TEST_CASE("a chunk beyond the end of a blob, asked for while its size was wrong, may end when it is whole") {
+    // The node died of an assertion.
+    CoreRig rig;
+    rig.start();
+    rig.source(1);
+    for (std::size_t i = 0; i < 15; ++i) rig.arrive(rig.all<FetchChunk>().at(i));
+    rig.core.on_message(rig.now, node(2), wire::GetChunk{7, rig.digest, rig.grid.blob_size(), 14}, rig.out);
+    REQUIRE(rig.all<ServeChunk>().size() == 1);
+
+    rig.store.size = 9 * kChunkSizeMin;
+    rig.core.on_complete_blob(rig.now, rig.digest, *rig.store.size, rig.out);
+    for (const unsigned n : {2U, 3U}) {
+        rig.core.on_message(rig.now, node(n), wire::Interest{rig.digest, *rig.store.size, 1}, rig.out);
+    }
+    rig.core.on_served(rig.now, node(2), 7, true, rig.out);
+    CHECK(rig.core.serving(rig.digest) == 0);
+}
+
 }  // namespace fastreg::transfer

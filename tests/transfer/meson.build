@@ -31,6 +31,7 @@ test('transfer', executable(
   'peer_test.cc',
   'picker_test.cc',
   'preemption_test.cc',
+  'refusals_test.cc',
   'second_copies_test.cc',
   'send_window_test.cc',
   'serving_test.cc',
