@@ -17,8 +17,8 @@ class VainRequests {
     }
     void on_chunk() { since_chunk_ = 0; }
 
-    /// How many, without those that are `outstanding`. 0 for the few that any busy peer refuses, and for a peer that was
-    /// left alone for a while: its next request is a new chance.
+    /// How many, without those that are `outstanding`. 0 for the few that any busy peer refuses, and for a peer that
+    /// was left alone for a while: its next request is a new chance.
     [[nodiscard]] std::size_t count(Instant now, std::size_t outstanding) const {
         return since_chunk_ >= outstanding + kUsual && now < last_ + kHeldAgainstFor ? since_chunk_ - outstanding : 0;
     }

@@ -117,6 +117,11 @@ Downloads::Download& Downloads::start(const Digest& digest, std::optional<std::u
     return download;
 }
 
+Downloads::Download* Downloads::find(const Digest& digest) {
+    const auto at = downloads_.find(digest);
+    return at == downloads_.end() ? nullptr : &at->second;
+}
+
 bool Downloads::has(const Digest& digest, std::uint64_t begin, std::uint64_t end) const {
     const auto at = downloads_.find(digest);
     if (at == downloads_.end() || !at->second.partial || at->second.passing) return false;
@@ -140,7 +145,7 @@ void Downloads::open_partial(const transfer::OpenPartial& action) {
                 parts_.directory.on_have(parts_.now(), digest, size, directory::HolderKind::partial,
                                          parts_.directory_out);
                 first_hand_.opened(digest, *opened);
-                advance_streams(digest, download, false);
+                advance_streams(digest, false);
             } else if (cannot_be_kept(opened.error())) {
                 download.size = size;
                 pass_or_refuse(digest, opened.error());
@@ -236,8 +241,10 @@ void Downloads::revoke(const Digest& digest, Download& download) {
         if (kept) {
             at->second.partial = std::move(*kept);
             first_hand_.opened(digest, at->second.partial);
-            if (!at->second.wrong.empty()) revoke(digest, at->second);
-            if (const auto waits = std::exchange(at->second.land_kept, {})) land_kept(*waits, at->second);
+            if (Download* on = find(digest); on != nullptr && !on->wrong.empty()) revoke(digest, *on);
+            if (Download* on = find(digest); on != nullptr && on->land_kept) {
+                land_kept(*std::exchange(on->land_kept, {}), *on);
+            }
         } else {
             parts_.transfer.cancel(parts_.now(), digest, parts_.transfer_out);
             fail_all(digest, kept.error());
@@ -343,7 +350,7 @@ void Downloads::have(const Digest& digest, std::optional<ChunkIndex> chunk) {
     if (chunk && download.memory && !download.passing) download.memory->on_disk(*chunk);
     if (chunk) first_hand_.came(digest);
     if (chunk && download.passing) first_hand_.moves(digest);
-    advance_streams(digest, download, false);
+    advance_streams(digest, false);
 }
 
 void Downloads::completed(const transfer::Completed& action) {
@@ -352,7 +359,7 @@ void Downloads::completed(const transfer::Completed& action) {
     Download& download = at->second;
     download.finishing = true;
     first_hand_.over(action.digest, true);
-    advance_streams(action.digest, download, true);
+    advance_streams(action.digest, true);
     sources_.put(action.digest, action.sources);
     const auto durability =
         download.as_home ? store::Durability::home : store::Durability::deferred;
@@ -475,10 +482,7 @@ void Downloads::is_whole(const Digest& digest, const Result<std::shared_ptr<stor
         if (!status) log::warn("partial.not_removed", {{"why", describe(status.error())}});
     });
     for (auto& [ticket, waiter] : download.waiters) waiter({});
-    for (const StreamId id : download.streams) {
-        const auto stream = take_stream(id);
-        if (stream && !stream->told_all) stream->on_news({*file, stream->end, true, std::nullopt});
-    }
+    end_streams_with(digest, *file, std::move(download.streams));
 }
 
 const std::vector<transfer::SourceShare>* Downloads::sources(const Digest& digest) {

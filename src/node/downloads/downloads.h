@@ -73,7 +73,7 @@ class Downloads {
     /// Reads [begin, end) while it arrives; starts the download. News comes until done or failed.
     /// A blob that there is no room to keep passes through memory (downloads/passing.cc): then the file of the news
     /// gives what was told only until move_stream(), and close_stream() is called after the last news too.
-    /// Errc::busy when that memory is used up.
+    /// Errc::busy when that memory is used up, or the blob is on its way with another size.
     /// `patience`: Errc::timeout when there is no first byte, and nobody gave anything of the blob for so long, nor in
     /// the first minute of its siblings (FirstHand::sibling_came); it goes on coming for who asks again. 0: however
     /// long it takes. `waited`: of it before this call; a second is left.
@@ -167,10 +167,16 @@ class Downloads {
         std::uint64_t reserved = 0;  // of the memory for what passes through
         bool told_all = false;       // and still reads from that memory
         Duration patience{};         // until it has begun
+        /// The state of the hash at `ready`, by the chain that its bytes came by; empty before the first. The rest may
+        /// come from another file and by another chain: where this link is the same, so were all bytes before it.
+        Bytes link{};
+        std::shared_ptr<store::Partial> told_of{};  // see Passage: of this nothing is let go while another holds it
     };
 
     // downloads.cc
     Download& start(const Digest& digest, std::optional<std::uint64_t> size, bool as_home);
+    /// Anew after FirstHand::opened(), and after news to a reader: either may end it.
+    [[nodiscard]] Download* find(const Digest& digest);
     void refuse(const transfer::FetchChunk& action);
     void revoke(const Digest& digest, Download& download);
     void fail_all(const Digest& digest, const Error& error);
@@ -190,9 +196,16 @@ class Downloads {
     /// Out of the list, for its last news; nothing when it was closed.
     [[nodiscard]] std::optional<Stream> take_stream(StreamId id);
     [[nodiscard]] std::shared_ptr<store::File> file_for(const Stream& stream, const Download& download) const;
-    void advance_streams(const Digest& digest, Download& download, bool complete);
+    void advance_streams(const Digest& digest, bool complete);
+    /// What the stream was given so far is what `partial` has, too. That has the chunk which comes next.
+    [[nodiscard]] static bool continues(const Stream& stream, const store::Partial& partial);
     /// The reader may have what is before `ready`; it may close the stream from this.
-    void tell_ready(Stream& stream, const std::shared_ptr<store::File>& file, std::uint64_t ready);
+    void tell_ready(Stream& stream, const store::Partial& partial, const std::shared_ptr<store::File>& file,
+                    std::uint64_t ready);
+    /// These streams get their rest from the whole blob, which came by another way than their download.
+    void end_streams_with(const Digest& digest, const std::shared_ptr<store::File>& file, std::vector<StreamId> ids);
+    /// It was given wrong bytes.
+    void cut_stream(StreamId id);
     /// See Transfer::on_late_chunk().
     bool tell_late_chunk(const NodeId& from, const Digest& digest, ChunkIndex chunk, const transfer::ChunkEnd& end);
     void compare_links(const Digest& digest);
@@ -216,7 +229,7 @@ class Downloads {
     void end_passing_if_unread(const Digest& digest);
     void pass_from_outside(const Digest& digest);
     /// What one such reader is told.
-    void on_passage(StreamId id, const std::shared_ptr<store::File>& file, std::uint64_t ready,
+    void on_passage(StreamId id, const store::Partial* partial, std::uint64_t ready,
                     const std::optional<Error>& failed);
     void try_keep(const Digest& digest);
     void keep(const Digest& digest, Download& download, std::shared_ptr<store::Partial> partial);

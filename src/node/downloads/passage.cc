@@ -45,7 +45,7 @@ void Passage::tell() {
     const std::uint64_t ready = run < grid().count() ? grid().offset_of(run) : partial->size();
     if (ready < reader_.end && ready <= reader_.offset) return;
     if (ready >= reader_.end) close();
-    reader_.tell(partial->file(), ready, std::nullopt);
+    reader_.tell(partial.get(), ready, std::nullopt);
 }
 
 void Passage::on_not_stored(store::ChunkOutcome outcome, int os_errno) {

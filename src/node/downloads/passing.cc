@@ -72,7 +72,7 @@ void Downloads::pass_or_refuse(const Digest& digest, const Error& why) {
         fail_all(digest, why);
     } else {
         if (!download.passing) begin_passing(digest, download, why);
-        advance_streams(digest, download, false);
+        advance_streams(digest, false);
     }
     for (auto& [ticket, waiter] : waiters) waiter(Status(tl::unexpect, why));
     for (const auto& tell : refused) tell({nullptr, 0, false, no_memory(pass_reserved_)});
@@ -130,21 +130,25 @@ void Downloads::pass_from_outside(const Digest& digest) {
     parts_.transfer.cancel(parts_.now(), digest, parts_.transfer_out);
     for (const StreamId id : download.streams) {
         const auto stream = streams_.find(id);
-        if (stream == streams_.end() || stream->second.told_all) continue;
+        if (stream == streams_.end()) continue;
+        if (stream->second.told_all) {
+            stream->second.told_of = download.partial;
+            continue;
+        }
         first_hand_.pass(digest,
                          download.partial,
                          id,
                          {.offset = stream->second.taken,
                           .end = stream->second.end,
                           .window = chunks_ahead(download.partial->grid()),
-                          .tell = [this, id](const auto& file, std::uint64_t ready, const auto& failed) {
-                              on_passage(id, file, ready, failed);
+                          .tell = [this, id](const auto* partial, std::uint64_t ready, const auto& failed) {
+                              on_passage(id, partial, ready, failed);
                           }});
     }
 }
 
 void Downloads::on_passage(StreamId id,
-                           const std::shared_ptr<store::File>& file,
+                           const store::Partial* partial,
                            std::uint64_t ready,
                            const std::optional<Error>& failed) {
     const auto at = streams_.find(id);
@@ -154,7 +158,9 @@ void Downloads::on_passage(StreamId id,
         const auto stream = take_stream(id);
         return stream->on_news({nullptr, stream->ready, false, *failed});
     }
-    if (ready >= at->second.ready) tell_ready(at->second, file, std::min(ready, at->second.end));
+    Stream& stream = at->second;
+    if (ready > stream.ready && !continues(stream, *partial)) return cut_stream(id);
+    if (ready >= stream.ready) tell_ready(stream, *partial, partial->file(), std::min(ready, stream.end));
 }
 
 /// Somebody joined: there may be room by now.
@@ -188,6 +194,7 @@ void Downloads::keep(const Digest& digest, Download& download, std::shared_ptr<s
     download.memory->read_from(partial->file(), partial->map());
     download.partial = std::move(partial);
     first_hand_.opened(digest, download.partial);
+    if (find(digest) != &download) return;
     parts_.transfer.keep(parts_.now(), digest, download.partial->map(), parts_.transfer_out);
     for (const StreamId id : download.streams) {
         const auto stream = streams_.find(id);
@@ -197,7 +204,7 @@ void Downloads::keep(const Digest& digest, Download& download, std::shared_ptr<s
     }
     parts_.directory.on_have(parts_.now(), digest, *download.size, directory::HolderKind::partial,
                              parts_.directory_out);
-    advance_streams(digest, download, false);
+    advance_streams(digest, false);
 }
 
 Downloads::Passing Downloads::passing() const {

@@ -14,6 +14,13 @@ constexpr Duration kBehindSiblingsMost = 60s;  // a client waits for a first byt
 StreamId Downloads::open_stream(const Digest& digest, std::uint64_t size, std::uint64_t begin,
                                 std::uint64_t end, OnNews on_news, Duration patience, Duration waited) {
     const StreamId id = next_stream_++;
+    // Of a larger one it would have all its bytes before the last chunk, which alone is proven by the digest.
+    if (const auto at = downloads_.find(digest); at != downloads_.end() && at->second.size.value_or(size) != size) {
+        const std::string what = digest.str() + " is on its way here with " + std::to_string(*at->second.size) +
+                                 " bytes, not " + std::to_string(size) + "; ask again, or elsewhere";
+        on_news({nullptr, 0, false, Error{Errc::busy, 0, what}});
+        return id;
+    }
     Stream& stream = streams_[id];
     stream = {digest, begin, end, std::move(on_news), parts_.now(), false, begin, begin};
     stream.patience = patience;
@@ -24,7 +31,7 @@ StreamId Downloads::open_stream(const Digest& digest, std::uint64_t size, std::u
         try_keep(digest);
     } else {
         parts_.transfer.add_reader(parts_.now(), digest, id, begin, end, parts_.transfer_out);
-        advance_streams(digest, download, download.finishing);
+        advance_streams(digest, download.finishing);
     }
     parts_.drain();
     return id;
@@ -97,8 +104,10 @@ void Downloads::end_stall(Stream& stream) {
     if (Meters* meters = parts_.options.meters) meters->stalls.add(parts_.now() - since);
 }
 
-void Downloads::advance_streams(const Digest& digest, Download& of, bool complete) {
-    const auto ids = of.streams;
+void Downloads::advance_streams(const Digest& digest, bool complete) {
+    const auto of = downloads_.find(digest);
+    if (of == downloads_.end()) return;
+    const auto ids = of->second.streams;
     for (const StreamId id : ids) {
         // What was told may close streams, and with the last one that passes through the download.
         const auto on = downloads_.find(digest);
@@ -113,15 +122,19 @@ void Downloads::advance_streams(const Digest& digest, Download& of, bool complet
         const std::uint64_t ready = std::min(run, stream.end);
         const bool done = complete || ready >= stream.end;
         if (ready <= stream.ready && !done) continue;
+        if (!continues(stream, *download.partial)) {
+            cut_stream(id);
+            continue;
+        }
         const auto file = file_for(stream, download);
         if (!done || stream.reserved > 0) {  // its bytes stay until it says that it has them
-            tell_ready(stream, file, ready);
+            tell_ready(stream, *download.partial, file, ready);
             continue;
         }
         auto last = std::move(*take_stream(id));
         std::erase(download.streams, id);
         parts_.transfer.drop_reader(parts_.now(), digest, id, parts_.transfer_out);
-        tell_ready(last, file, ready);
+        tell_ready(last, *download.partial, file, ready);
     }
 }
 
@@ -130,8 +143,18 @@ std::shared_ptr<store::File> Downloads::file_for(const Stream& stream, const Dow
     return download.partial->file();
 }
 
-void Downloads::tell_ready(Stream& stream, const std::shared_ptr<store::File>& file, std::uint64_t ready) {
+bool Downloads::continues(const Stream& stream, const store::Partial& partial) {
+    return stream.link.empty() ||
+           std::ranges::equal(stream.link, partial.link_before(partial.grid().index_at(stream.ready)));
+}
+
+void Downloads::tell_ready(Stream& stream, const store::Partial& partial, const std::shared_ptr<store::File>& file,
+                           std::uint64_t ready) {
     end_stall(stream);
+    if (ready > stream.ready && ready < stream.end) {
+        const ByteView link = partial.link_before(partial.grid().index_at(ready));
+        stream.link.assign(link.begin(), link.end());
+    }
     stream.ready = ready;
     if (Meters* meters = parts_.options.meters; meters != nullptr && !stream.begun) {
         meters->ttfb.observe(seconds_of(parts_.now() - stream.since));
@@ -152,16 +175,48 @@ void Downloads::cut_streams(const transfer::Unverify& action, const ChunkGrid& g
         const bool given = std::any_of(action.chunks.begin(), action.chunks.end(), [&](ChunkIndex c) {
             return grid.offset_of(c) < ready && grid.offset_of(c) + grid.size_of(c) > begin;
         });
-        if (!given) continue;
-        log::warn("blob.body_cut", {{"digest", action.digest.brief()}, {"given", ready - begin},
-                                    {"why", "its chunks came by a chain that proved wrong"}});
-        const auto taken = take_stream(id);
-        std::erase(download.streams, id);
-        parts_.transfer.drop_reader(parts_.now(), action.digest, id, parts_.transfer_out);
-        taken->on_news({nullptr, ready, false,
-              Error{Errc::corrupt, 0, "bytes of " + action.digest.str() +
-                                          " came by a chain that proved wrong; ask for them again"}});
+        if (given) cut_stream(id);
     }
+}
+
+void Downloads::cut_stream(StreamId id) {
+    const Stream stream = *take_stream(id);
+    log::warn("blob.body_cut", {{"digest", stream.digest.brief()}, {"given", stream.ready - stream.begin},
+                                {"why", "its chunks came by a chain that proved wrong"}});
+    if (const auto at = downloads_.find(stream.digest); at != downloads_.end()) std::erase(at->second.streams, id);
+    first_hand_.drop_reader(id);
+    parts_.transfer.drop_reader(parts_.now(), stream.digest, id, parts_.transfer_out);
+    end_passing_if_unread(stream.digest);
+    const std::string what = "bytes of " + stream.digest.str() + " came by a chain that proved wrong";
+    stream.on_news({nullptr, stream.ready, false, Error{Errc::corrupt, 0, what + "; ask for them again"}});
+}
+
+void Downloads::end_streams_with(const Digest& digest, const std::shared_ptr<store::File>& file,
+                                 std::vector<StreamId> ids) {
+    const auto end = [this, file](StreamId id) {
+        const auto stream = take_stream(id);
+        if (stream && !stream->told_all) stream->on_news({file, stream->end, true, std::nullopt});
+    };
+    std::erase_if(ids, [&](StreamId id) {
+        const auto at = streams_.find(id);
+        if (at != streams_.end() && !at->second.link.empty() && !at->second.told_all) return false;
+        end(id);
+        return true;
+    });
+    if (ids.empty()) return;
+    const auto info = parts_.store.find(digest);
+    const ChunkGrid grid(info ? info->size : 0);
+    parts_.store.chain_of(digest, [this, end, grid, ids = std::move(ids)](const Result<Chain>& chain) {
+        for (const StreamId id : ids) {
+            const auto at = streams_.find(id);
+            if (at == streams_.end()) continue;
+            const Stream& stream = at->second;
+            const bool inside = chain && stream.end <= grid.blob_size();
+            const ByteView link = inside ? chain->state_before(grid.index_at(stream.ready)) : ByteView{};
+            std::ranges::equal(stream.link, link) ? end(id) : cut_stream(id);
+        }
+        parts_.drain();
+    });
 }
 
 }  // namespace fastreg::node

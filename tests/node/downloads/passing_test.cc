@@ -4,7 +4,7 @@
 #include <deque>
 #include <set>
 
-#include "tests/node/rig.h"
+#include "tests/node/downloads/outside_rig.h"
 #include "tests/store/rig.h"
 
 using namespace fastreg;
@@ -44,15 +44,15 @@ struct FullNode {
     }
     /// What the peer does next: it is there, gives its chain, and each chunk that it is asked for.
     void play() {
-        core.on_transfer(peer(2), wire::Interest{blob.digest, blob.data.size(), 0});
-        core.on_transfer(peer(2), wire::Map{blob.digest, blob.data.size(), true, false, false, {}, {}});
+        core.on_transfer(peer(holder), wire::Interest{blob.digest, blob.data.size(), 0});
+        core.on_transfer(peer(holder), wire::Map{blob.digest, blob.data.size(), true, false, false, {}, {}});
         for (; !net.said.empty(); net.said.pop_front()) {
             const auto message = net.said.front();
             const auto* ask = std::get_if<wire::ChainRequest>(&message);
             if (ask == nullptr) continue;
             const ByteView links = blob.chain.bytes().subspan(ask->offset);
             const ByteView page = links.first(std::min(links.size(), wire::kChainPageMax));
-            core.on_transfer(peer(2), wire::ChainPage{blob.digest, blob.data.size(), ask->offset,
+            core.on_transfer(peer(holder), wire::ChainPage{blob.digest, blob.data.size(), ask->offset,
                                                       Bytes(page.begin(), page.end())});
         }
         for (auto n = net.orders.size(); n > 0; --n) {
@@ -66,7 +66,7 @@ struct FullNode {
                                      end = {transfer_outcome(outcome), chunk.size(), Road::tcp};
                                  });
             }
-            core.on_fetch_end(peer(2), order.request, end);
+            core.on_fetch_end(peer(holder), order.request, end);
         }
         net.time = net.time + 1ms;
         core.on_deadline();
@@ -106,6 +106,7 @@ struct FullNode {
     Meters meters{metrics};
     Core core;
     std::uint64_t most = 0;
+    unsigned holder = 2;
 };
 
 }  // namespace
@@ -232,4 +233,48 @@ TEST_CASE("a blob is kept as soon as there is room, though somebody reads it as 
     rig.disk.store->verify(rig.blob.digest, [&](auto found) { report = std::move(found); });
     REQUIRE(*report);
     CHECK((*report)->good);
+}
+
+TEST_CASE("a client that was passed forged chunks is cut off, though the blob is kept after all and comes anew") {
+    // Nothing on the disk was of the forged chain when that was left, so nobody was told.
+    FullNode rig;
+    const store::TestBlob truth = std::exchange(rig.blob, store::make_blob(rig.blob.data.size(), 2));
+    rig.blob.digest = truth.digest;
+    FullNode::Reader deceived, next;
+    rig.open(deceived, 0, truth.data.size());
+    REQUIRE(rig.play_until([&] { return deceived.last.ready_end > 1 * kMiB; }));
+    rig.take(deceived);
+    rig.leave_room(64 * kMiB);
+    rig.open(next, 0, truth.data.size());
+
+    rig.core.on_transfer(peer(2), wire::Done{truth.digest});
+    rig.net.orders.clear();
+    rig.blob = truth;
+    meet(rig.core, rig.holder = 3);
+    REQUIRE(rig.play_until([&] {
+        rig.net.time = rig.net.time + 2ms;
+        return next.done || next.failed;
+    }));
+    CHECK_FALSE(deceived.done);
+    CHECK(deceived.failed);
+}
+
+TEST_CASE("a client that is slow with a part keeps it, while another one gets the rest from the registry") {
+    // The other one let go of what both had in memory.
+    FullNode rig;
+    FullNode::Reader part, whole;
+    rig.open(part, 0, 200'000);
+    rig.open(whole, 0, rig.blob.data.size());
+    REQUIRE(rig.play_until([&] { return part.done && whole.last.ready_end > 1 * kMiB; }));
+    FakeOrigin origin;
+    rig.core.downloads().first_hand().found_at(rig.blob.digest, {&origin, "library/app", false});
+    rig.core.on_transfer(peer(2), wire::NotHere{0, rig.blob.digest, true});
+    for (int step = 0; step < 900 && origin.receiver == nullptr; ++step) {
+        rig.net.time = rig.net.time + 10ms;
+        rig.core.on_deadline();
+    }
+    REQUIRE(origin.receiver != nullptr);
+    rig.take(whole);
+    rig.take(part);
+    CHECK(part.bytes == rig.part(0, 200'000));
 }
