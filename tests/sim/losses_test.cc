@@ -210,7 +210,7 @@ TEST_CASE("power goes everywhere a moment after a tag was acknowledged: it is th
 
 TEST_CASE("the node that took a push is lost, and power goes everywhere: the second copy is whole") {
     // A home says that it keeps a blob when it could lose its power.
-    survives(pusher_is_lost_and_power_goes);
+    survives(pusher_is_lost_and_power_goes, 24);  // in most the disks are quicker than the rest of the push
 }
 
 TEST_CASE("power goes after a pull: the copy that was not synced is not served as it is") {

@@ -53,7 +53,8 @@ TEST_CASE("each planted defect that chance does not meet is caught by a story") 
         active_mutant = which;
         test::Broken broken;
         std::uint64_t seed = 0;
-        while (!broken && seed < 6) broken = story(++seed);
+        const std::uint64_t told = story == pusher_is_lost_and_power_goes ? 24 : 6;  // by its own test
+        while (!broken && seed < told) broken = story(++seed);
         active_mutant = Mutant::none;
         INFO(words);
         CHECK(broken);
