@@ -45,6 +45,7 @@ bool Download::on_bytes(Instant now, const NodeId& from, RequestId id, std::uint
 }
 
 void Download::on_sample(Instant now, const Request& request) {
+    context_.peer(request.from).on_chunk_given();
     const std::uint64_t bytes = grid_.size_of(request.chunk);
     if (bytes * 2 < grid_.chunk_size() && grid_.count() > 1) return;  // a short last chunk
     const Duration took = now - request.sent;

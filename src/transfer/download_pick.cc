@@ -122,10 +122,10 @@ bool Download::request_one(Instant now, Outbox& out) {
 }
 
 bool Download::has_likelier_giver(Instant now, const NodeId& node, ChunkIndex chunk) const {
-    const std::size_t vain = context_.peer(node).asked_in_vain(now);
+    const std::size_t vain = context_.peer(node).offered_in_vain(now);
     return vain > 0 && std::ranges::any_of(swarm_.all(), [&](const auto& other) {
         return other.second.answered && other.second.has.has(chunk) &&
-               context_.peer(other.first).asked_in_vain(now) < vain;
+               context_.peer(other.first).offered_in_vain(now) < vain;
     });
 }
 
@@ -150,6 +150,7 @@ bool Download::take_offer(Instant now, Outbox& out) {
             compare_chains(node, neighbour, chunk, out);
             Request& request = ask(now, node, chunk, false, again, out);
             request.offered = true;
+            context_.peer(node).on_offer_taken(now);
             // One of them has a place among our own requests. More would leave none to ask other nodes, and nodes that
             // ask each other nothing each get the whole blob from its source.
             const auto places = std::ranges::count_if(

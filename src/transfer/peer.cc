@@ -10,7 +10,6 @@ void Peer::on_round_trip(Duration took) {
 }
 
 void Peer::on_chunk_arrived(Duration took) {
-    vain_.on_chunk();
     samples_[sample_count_++ % kSamples] = took;
     gave_since_overdue_ = true;
     add_to_service(took);

@@ -49,6 +49,11 @@ class Peer {
     [[nodiscard]] std::size_t outstanding() const { return outstanding_; }
     /// See VainRequests::count().
     [[nodiscard]] std::size_t asked_in_vain(Instant now) const { return vain_.count(now, outstanding_); }
+    /// The same of those for chunks that it had offered: an honest source refuses many requests, but hardly these.
+    [[nodiscard]] std::size_t offered_in_vain(Instant now) const { return vain_offers_.count(now, outstanding_); }
+    void on_offer_taken(Instant now) { vain_offers_.on_request(now); }
+    /// Of any size.
+    void on_chunk_given() { vain_ = vain_offers_ = {}; }
     /// Any byte of a chunk; ends a probation.
     void on_byte(Instant now);
     /// Nothing came, and it is not to blame for that: its silence begins anew, a probation goes on.
@@ -132,6 +137,7 @@ class Peer {
     bool moved_ = false;
 
     NodeId id_;
+    VainRequests vain_offers_;
     Duration rtt_{};
     std::array<Duration, kSamples> samples_{};
     std::size_t sample_count_ = 0;

@@ -38,7 +38,7 @@ void Seeder::erase(std::map<Digest, Seed>::iterator it) {
 
 void Seeder::forget(const Digest& digest) {
     const auto it = seeds_.find(digest);
-    if (it != seeds_.end() && !it->second.here.full()) erase(it);
+    if (it != seeds_.end()) erase(it);  // full, too: chunks that the download has lost again stay in `here`
 }
 
 void Seeder::on_first_hand(Instant now, const Digest& digest, const ChunkMap& have, std::uint64_t size,

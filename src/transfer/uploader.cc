@@ -22,7 +22,7 @@ bool Uploader::on_get_chunk(Instant now, const NodeId& from, const wire::GetChun
         serves_, [&](const Serve& s) { return s.to == from && !s.active; }));
     Serve serve{from, message, false, precedence.offered, message.stalled || precedence.only_copy, now};
     const bool starts = may_start(now, slots_in_use(now), serve);
-    const bool may_wait = serve.offered || (!crowded(from) && waits < context_.options.waiting_per_peer);
+    const bool may_wait = serve.offered || (!crowded(now, from) && waits < context_.options.waiting_per_peer);
     if (of_asker >= context_.options.inbound_max || (!starts && !may_wait)) {
         wire::Busy busy{message.request, message.digest, instead};
         if (busy.try_instead.size() > wire::kTryMax) busy.try_instead.resize(wire::kTryMax);
@@ -37,6 +37,13 @@ bool Uploader::on_get_chunk(Instant now, const NodeId& from, const wire::GetChun
 /// Who takes its chunk much more slowly than others, or not at all, keeps no slot from them.
 bool Uploader::holds_slot(Instant now, const Serve& serve) const {
     return serve.active && now < serve.started + slow_after();
+}
+
+bool Uploader::stands(Instant now, const NodeId& node) const {
+    for (auto serve = serves_.begin(); serve != serves_.end() && serve->active; ++serve) {
+        if (serve->to == node) return !holds_slot(now, *serve);  // its oldest
+    }
+    return false;
 }
 
 Duration Uploader::slow_after() const { return std::max<Duration>(kSlowServeMin, usual_ * kSlowServe); }
@@ -55,6 +62,7 @@ bool Uploader::is_urgent(Instant now, const wire::GetChunk& ask) const {
 }
 
 bool Uploader::may_start(Instant now, std::size_t in_use, const Serve& serve) const {
+    if (stands(now, serve.to)) return false;
     if (in_use < context_.options.upload_slots) return true;
     const bool has_slot = std::ranges::any_of(serves_, [&](const Serve& s) { return s.active && s.to == serve.to; });
     if (serve.pressing && !has_slot && in_use < context_.options.upload_slots_stalled) return true;
@@ -66,17 +74,17 @@ bool Uploader::may_start(Instant now, std::size_t in_use, const Serve& serve) co
     if (in_use >= context_.options.upload_slots_max) return false;
     // An urgent chunk (urgency.h), or the first of a node that would wait behind one other node's queue.
     if (is_urgent(now, serve.ask)) return true;
-    return !has_slot && !crowded(serve.to);
+    return !has_slot && !crowded(now, serve.to);
 }
 
 bool Uploader::serving(const Digest& digest) const {
     return std::ranges::any_of(serves_, [&](const Serve& serve) { return serve.ask.digest == digest; });
 }
 
-bool Uploader::crowded(const NodeId& from) const {
+bool Uploader::crowded(Instant now, const NodeId& from) const {
     std::vector<NodeId> nodes{from};
     for (const Serve& serve : serves_) {
-        if (std::ranges::find(nodes, serve.to) == nodes.end()) nodes.push_back(serve.to);
+        if (std::ranges::find(nodes, serve.to) == nodes.end() && !stands(now, serve.to)) nodes.push_back(serve.to);
         if (nodes.size() > 2) return true;
     }
     return false;

@@ -52,11 +52,13 @@ class Uploader {
         bool by_window = false;  // see send_window.h
     };
     [[nodiscard]] bool holds_slot(Instant now, const Serve& serve) const;
+    /// It has a chunk under way that holds no slot any more: what else it asks for would stand behind that.
+    [[nodiscard]] bool stands(Instant now, const NodeId& node) const;
     [[nodiscard]] Duration slow_after() const;
     [[nodiscard]] std::size_t slots_in_use(Instant now) const;
     [[nodiscard]] bool is_urgent(Instant now, const wire::GetChunk& ask) const;
     [[nodiscard]] bool may_start(Instant now, std::size_t in_use, const Serve& serve) const;
-    [[nodiscard]] bool crowded(const NodeId& from) const;
+    [[nodiscard]] bool crowded(Instant now, const NodeId& from) const;
     /// Of those that wait and may start: of the first node in line with the fewest slots, an urgent one before others.
     [[nodiscard]] std::vector<Serve>::iterator next_in_turn(Instant now);
     void start(Instant now, std::vector<Serve>::iterator next, Outbox& out);

@@ -45,12 +45,15 @@ struct Stall {
     /// How long it has to stand. Behind full queues the word is needed sooner: one more refusal would take long, and
     /// so will the answer.
     [[nodiscard]] Duration after() const { return kAfter - std::min(refusal, kRefusalMax) * (source_offers ? 1 : 2); }
-    /// Not before the first byte: a crowd would all get that late.
-    [[nodiscard]] bool is_stalled() const { return stood >= after() && stood < age && since_last >= kAgainAfter; }
+    /// Not before the first byte: a crowd would all get that late. But liars may keep all other slots of a holder.
+    [[nodiscard]] bool is_stalled() const {
+        return stood >= after() && (stood < age || age >= kFirstByteWithin) && since_last >= kAgainAfter;
+    }
 
     static constexpr Duration kAfter = 200ms;
     static constexpr Duration kRefusalMax = 75ms;
     static constexpr Duration kAgainAfter = 100ms;
+    static constexpr Duration kFirstByteWithin = 10s;
 };
 
 }  // namespace fastreg::transfer

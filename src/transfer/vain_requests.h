@@ -15,17 +15,18 @@ class VainRequests {
         ++since_chunk_;
         last_ = now;
     }
-    void on_chunk() { since_chunk_ = 0; }
 
     /// How many, without those that are `outstanding`. 0 for the few that any busy peer refuses, and for a peer that
     /// was left alone for a while: its next request is a new chance.
     [[nodiscard]] std::size_t count(Instant now, std::size_t outstanding) const {
-        return since_chunk_ >= outstanding + kUsual && now < last_ + kHeldAgainstFor ? since_chunk_ - outstanding : 0;
+        if (since_chunk_ < outstanding + kUsual) return 0;
+        const std::size_t vain = since_chunk_ - outstanding;
+        return now < last_ + kWhileForEach * static_cast<std::int64_t>(vain) ? vain : 0;
     }
 
   private:
     static constexpr std::size_t kUsual = 8;
-    static constexpr Duration kHeldAgainstFor = 2s;
+    static constexpr Duration kWhileForEach = 250ms;  // so it outgrows any round of liars that take their time
 
     std::size_t since_chunk_ = 0;
     Instant last_{};

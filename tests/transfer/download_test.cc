@@ -568,3 +568,24 @@ TEST_CASE("a partial file with all its chunks, whose links nobody gives, is told
     CHECK(rig.sent<wire::Map>().empty());
     CHECK(rig.sent<wire::NotHere>().size() == 1);
 }
+
+TEST_CASE("a fetcher that has had each chunk once, and never all together, is no whole copy when it gives up") {
+    CoreRig rig;
+    rig.start();
+    const ByteView link = rig.chain.state_before(1);
+    rig.core.on_first_hand(rig.now, rig.digest, 0, Bytes(link.begin(), link.end()), rig.out);
+    rig.source(1);
+    ChunkMap came(16);
+    came.set(0);
+    for (std::size_t i = 0; !came.full(); ++i) {
+        const FetchChunk fetch = rig.all<FetchChunk>().at(i);
+        if (!came.set(fetch.chunk)) continue;
+        rig.arrive(fetch);
+        if (i == 0) rig.core.on_unlike(rig.now, rig.digest, {fetch.chunk}, rig.out);
+    }
+    REQUIRE(rig.all<Completed>().empty());
+    rig.core.cancel(rig.now, rig.digest, rig.out);
+    rig.out.clear();
+    rig.core.on_message(rig.now, node(2), wire::Interest{rig.digest, rig.grid.blob_size(), 1}, rig.out);
+    CHECK(rig.sent<wire::NotHere>().size() == 1);
+}

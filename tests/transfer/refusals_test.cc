@@ -61,4 +61,40 @@ TEST_CASE("two that turn a request away by turns do not keep it from one that wo
     }
 }
 
+TEST_CASE("a source that has turned many requests away is still asked for what it offers") {
+    CoreRig rig;
+    rig.start();
+    rig.offering_source(1);
+    std::size_t refused = 0;
+    for (int step = 0; step < 1000 && refused < 10; ++step) {
+        rig.wait(10ms);
+        for (; refused < rig.all<FetchChunk>().size(); ++refused) {
+            const wire::Busy busy{rig.all<FetchChunk>()[refused].request, rig.digest, {}};
+            rig.core.on_message(rig.now, node(1), busy, rig.out);
+        }
+    }
+    REQUIRE(refused >= 10);
+    rig.offering_source(2);
+    rig.core.on_message(rig.now, node(1), wire::Offer{rig.digest, rig.grid.blob_size(), 9}, rig.out);
+    REQUIRE(rig.all<FetchChunk>().size() == refused + 1);
+    CHECK(rig.all<FetchChunk>().back().chunk == 9);
+}
+
+TEST_CASE("a download that is refused from its start says at last that it is stalled") {
+    // Two that ask for urgent chunks, and cancel them in time, keep all slots of a holder but those for stalled nodes.
+    CoreRig rig;
+    rig.start();
+    rig.source(1);
+    const Instant begin = rig.now;
+    std::size_t seen = 0;
+    for (bool stalled = false; !stalled && rig.now < begin + 20s; rig.wait(100ms)) {
+        for (const auto asked = rig.all<FetchChunk>(); seen < asked.size(); ++seen) {
+            stalled = stalled || asked[seen].stalled;
+            rig.core.on_message(rig.now, node(1), wire::Busy{asked[seen].request, rig.digest, {}}, rig.out);
+        }
+    }
+    CHECK(rig.now > begin + 10s);
+    CHECK(rig.now < begin + 11s);
+}
+
 }  // namespace fastreg::transfer

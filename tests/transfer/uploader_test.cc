@@ -208,3 +208,19 @@ TEST_CASE("one chunk that took half a minute does not let the next ones that sta
     rig.ask(9, 9);
     CHECK(rig.uploader.active() == 9);
 }
+
+TEST_CASE("two that are stopped with long queues keep a third from its chunks for two seconds, not for half a minute") {
+    // Each slot that came free went to their next request.
+    UploaderRig rig;
+    for (const unsigned n : {1U, 2U}) {
+        for (RequestId r = 1; r <= 32; ++r) rig.ask(n, r);
+    }
+    rig.now = rig.now + 2s;
+    rig.out.clear();
+    for (RequestId r = 1; r <= 8; ++r) rig.ask(3, r);
+    CHECK(rig.busy() == nullptr);
+    for (RequestId r = 1; r <= 8; ++r) CHECK(rig.uploader.on_served(rig.now, UploaderRig::node(3), r, true, rig.out));
+    CHECK(rig.served() == 8);
+    // When one goes on, its queue does.
+    for (RequestId r = 1; r <= 32; ++r) CHECK(rig.uploader.on_served(rig.now, UploaderRig::node(1), r, true, rig.out));
+}

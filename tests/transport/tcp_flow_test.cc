@@ -181,6 +181,25 @@ TEST_CASE("an asker that does not read is not served without end, and its close 
     CHECK(node.wait([&] { return node.events.downs == 1; }));
 }
 
+TEST_CASE("an asker that does not read, and asks and cancels under one id, piles up no chunks") {
+    // Each Cancel was taken for one of the chunk that is half way, and the new one stayed in the queue with its file.
+    Node node(1);
+    const auto file = std::make_shared<MemoryFile>(pattern(kBigChunk));
+    RawPeer peer(node.loop, node.address);
+    const int small = 4096;
+    (void)::setsockopt(peer.fd(), SOL_SOCKET, SO_RCVBUF, &small, sizeof small);
+    REQUIRE(peer.greet(identity(2), wire::Purpose::data));
+    (void)::setsockopt(other_end(peer.fd()), SOL_SOCKET, SO_SNDBUF, &small, sizeof small);
+    for (std::size_t round = 1; round <= 3; ++round) {
+        peer.send(wire::TransferMessage(wire::GetChunk{1, some_digest(), kBigBlob, 0, false}));
+        REQUIRE(node.wait([&] { return node.events.asked.size() == round; }));
+        node.transport->serve(serve_to(test::node(2), 1, file, 0, kBigChunk));
+        idle(node.loop, round == 1 ? 100ms : 10ms);
+        peer.send(wire::TransferMessage(wire::Cancel{1}));
+        if (round > 1) REQUIRE(node.wait([&] { return node.events.served.erase(1) == 1; }));
+    }
+}
+
 TEST_CASE("an urgent chunk overtakes the others of its connection") {
     // A client's read head must not wait behind megabytes of background chunks.
     Node node(1);

@@ -59,10 +59,8 @@ void Conn::serve(ServeOrder order) {
 }
 
 void Conn::cancel_serve(RequestId request) {
-    if (current_ && current_->order.request == request) {
-        current_->cancelled = true;  // its piece has to be finished, or the stream would be broken
-        return;
-    }
+    // Its piece has to be finished, or the stream would be broken. Meanwhile the peer may have used its id again.
+    if (current_ && current_->order.request == request) current_->cancelled = true;
     if (auto serving = serving_.take(request)) drop_serve(std::move(serving));
 }
 
