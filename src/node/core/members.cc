@@ -342,6 +342,7 @@ void Core::save_new_peers() {
         for (auto& send : std::exchange(summaries_held_, {})) parts_.repo_out.emplace_back(std::move(send));
         drain();
     });
+    save_peers_at_ = parts_.now() + kSavePeersSoon;  // should the disk refuse
 }
 
 void Core::save_peers(std::function<void()> then) {
