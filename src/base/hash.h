@@ -22,6 +22,10 @@ struct Xxh128 {
 
 /// One pass over bytes that are all here.
 [[nodiscard]] Digest digest_of(HashAlg alg, ByteView data);
+/// All that is known without the bytes: only one digest is that of none. Nothing would be fetched, and so checked.
+[[nodiscard]] inline bool can_have_size(const Digest& digest, std::uint64_t size) {
+    return size > 0 || digest == digest_of(digest.alg, {});
+}
 
 using Mac = std::array<std::byte, 32>;
 [[nodiscard]] Mac hmac_sha256(ByteView key, ByteView data);

@@ -48,6 +48,15 @@ def test_a_layer_that_is_here_is_never_cut_to_what_a_manifest_says():
         equal(pull(mesh[1], "stranger/app", "wrong")[1][digest_of(layer)], len(layer), "its size")
 
 
+def test_a_layer_is_not_empty_because_a_manifest_says_so():
+    """Nothing was fetched, and so nothing checked: 200 and no byte."""
+    with mirrored(1) as (mesh, upstream):
+        layer = os.urandom(500_000)
+        publish(upstream, "team/app", layer, -len(layer))
+        equal(mesh[1].get("/v2/team/app/manifests/wrong").status, 200, "the manifest")
+        check(mesh[1].get(f"/v2/team/app/blobs/{digest_of(layer)}").body == layer, "the layer")
+
+
 def test_nobody_joins_a_download_of_the_wrong_size():
     """A node has one download of a digest: who asked while that of a wrong manifest was under way failed with it."""
     with mirrored(1) as (mesh, upstream):

@@ -20,6 +20,9 @@ constexpr Duration kRefusalLives = 3s;    // or "no such thing": who has just pu
 constexpr std::size_t kLinksReadMax = 128;  // at a time; few manifests have more than forty blobs
 constexpr std::uint64_t kRenewAfterMs = 10ULL * 24 * 3600 * 1000;  // of the 30 days that rows live
 
+/// Of the answer to a Query::tag().
+std::uint64_t stamp_of_tag(const std::vector<repo::Row>& rows) { return rows.empty() ? 0 : rows.back().hlc; }
+
 /// What stands in front of a site's repositories in rows.
 std::string rows_in(const MirrorSite& site) {
     return site.scope.empty() ? site.registry : site.registry + "@" + site.scope;
@@ -229,10 +232,17 @@ void Mirror::check_tag(const std::string& repository, const std::string& tag, co
             const auto value =
                 rows->size() == 2 ? repo::TagValue::decode(rows->back().value) : fail(Errc::not_found, "");
             if (value && value->manifest == digest) return answer(key, {}, lives);
+            // While its manifest comes, another node may hear that it has moved again: then upstream is asked anew.
+            const Done unless_moved = [=, this, before = stamp_of_tag(*rows)](const Status& here) {
+                if (!here) return name_it(here);
+                core_.read_rows(repository, rows_of_tag, [=, this](const Rows& again, bool) {
+                    again && stamp_of_tag(*again) != before ? check_tag(repository, tag, key, lives) : name_it({});
+                });
+            };
             // It moved, perhaps to what is here under another name.
             core_.read_rows(
                 repository, repo::Query::one(repo::manifest_key(digest)), [=, this](const Rows& row, bool) {
-                    row && !row->empty() ? name_it({}) : want(repository, digest, name_it);
+                    row && !row->empty() ? name_it({}) : want(repository, digest, unless_moved);
                 });
         });
     });

@@ -340,7 +340,8 @@ void UpstreamOrigin::blob_size(const std::string& repository, const Digest& dige
             }
             if (!answer) return done(tl::unexpected<Error>(answer.error()));
             const auto size = size_in((*answer)->headers.get("Content-Length"));
-            if (!size) return size_of_first_byte(repository, digest, done);  // registry.istio.io leaves it out
+            // registry.istio.io leaves it out
+            if (!size || !can_have_size(digest, *size)) return size_of_first_byte(repository, digest, done);
             done(size);
         });
 }

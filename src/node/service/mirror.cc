@@ -2,6 +2,7 @@
 // them. A repository that was pushed to here is never looked for elsewhere.
 #include <algorithm>
 
+#include "base/hash.h"
 #include "node/mirror/mirror.h"
 #include "node/service/reply.h"
 #include "node/service/service.h"
@@ -290,7 +291,8 @@ void Service::get_mirrored(r::GetBlob ask, bool may_ask, OnAnswer answer) {
                 Downloads& downloads = core_.downloads();
                 if (!link->manifest) {
                     downloads.correct_size(ask.digest, link->size);
-                } else if (may_ask && downloads.has_other_size(ask.digest, link->size)) {
+                } else if (may_ask && (downloads.has_other_size(ask.digest, link->size) ||
+                                       !can_have_size(ask.digest, link->size))) {
                     return confirm_mirrored(ask, answer);
                 }
                 send_mirrored(ask, link->size, answer);
@@ -308,6 +310,10 @@ void Service::confirm_mirrored(const r::GetBlob& ask, const OnAnswer& answer) {
 
 void Service::send_mirrored(const r::GetBlob& ask, std::uint64_t size, const OnAnswer& answer) {
     if (mirror_ == nullptr) return say(answer, stopping());
+    if (const auto here = core_.store().find(ask.digest); here && here->verified) size = here->size;
+    if (!can_have_size(ask.digest, size)) {
+        return say(answer, cannot_send({Errc::corrupt, 0, "upstream says that " + ask.digest.str() + " is empty"}));
+    }
     auto plan = r::blob_plan(ask.digest, size, ask.range, ask.if_none_match);
     if (ask.head || !plan.has_bytes()) return say(answer, r::Answer{std::move(plan.head), std::move(plan.body)});
     mirror_->remember(ask.name.repository, ask.digest, false);

@@ -218,3 +218,40 @@ TEST_CASE("while nobody can say whether a layer is private, it is taken to be") 
     CHECK_FALSE(is_private(LoneNode()));
     CHECK(is_private(LoneNode({Endpoint{"127.0.0.1", 7946}})));  // it has not met its mesh
 }
+
+TEST_CASE("a tag is not moved back by a look-up whose manifest was long in coming") {
+    // Another node had written the next one meanwhile; clients that had seen that got the old one for a whole TTL.
+    struct SlowManifests : TagsOrigin {
+        void manifest(const std::string& name, const std::string& reference, bool head, OnManifest done) override {
+            if (head) named = tag_is;
+            TagsOrigin::manifest(name, named, head, [=](Result<Manifest> found) {
+                if (head) found->bytes.clear();
+                done(std::move(found));
+            });
+            fetched += reference != "v1";
+        }
+        std::string tag_is = "old", named;
+        int fetched = 0;
+    } origin;
+    LoneNode node;
+    Mirror mirror(node.core, {{"quay.io", &origin}}, {.first_is_default = true});
+    const auto step = [&] {
+        if (!origin.answers.empty()) std::exchange(origin.answers, {}).front()();
+        node.pass(10ms);
+    };
+    std::optional<Status> there;
+    mirror.want("quay.io/app", registry::Reference("v1"), [&](const Status& status) { there = status; });
+    for (int i = 0; i < 100 && origin.fetched == 0; ++i) step();
+    REQUIRE(origin.fetched == 1);
+
+    origin.tag_is = "new";
+    const Digest moved = digest_of(HashAlg::sha256, as_bytes(std::string(kImageText) + "new\"}}"));
+    node.core.write_rows("quay.io/app", {{repo::tag_key("v1"), repo::TagValue{moved}.encode()}}, [](const Status&) {});
+    for (int i = 0; i < 100 && !there; ++i) step();
+    REQUIRE(there);
+    std::optional<Digest> named;
+    node.core.read_rows("quay.io/app", repo::Query::one(repo::tag_key("v1")), [&](const auto& rows, bool) {
+        named = repo::TagValue::decode(rows->at(0).value)->manifest;
+    });
+    CHECK(named == moved);
+}
