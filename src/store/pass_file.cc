@@ -43,11 +43,11 @@ Result<std::size_t> PassFile::pread(std::span<std::byte> into, std::uint64_t off
         std::shared_ptr<File> disk;
         {
             const std::lock_guard lock(mutex_);
-            if (const auto found = chunks_.find(chunk); found != chunks_.end()) {
+            const auto has = std::find_if(files_.rbegin(), files_.rend(), [&](auto& f) { return f.second.has(chunk); });
+            if (has != files_.rend()) {
+                disk = has->first;
+            } else if (const auto found = chunks_.find(chunk); found != chunks_.end()) {
                 memory = found->second;
-            } else {
-                const auto has = std::ranges::find_if(files_, [&](const auto& f) { return f.second.has(chunk); });
-                if (has != files_.end()) disk = has->first;
             }
         }
         if (memory) {

@@ -20,7 +20,7 @@ class PassFile final : public File {
   public:
     explicit PassFile(const ChunkGrid& grid) : grid_(grid) {}
 
-    /// Chunks of `map` are read from `file` from now on, unless memory or an earlier file has them.
+    /// Chunks of `map` are read from `file` from now on: memory may have such a chunk in part.
     void read_from(std::shared_ptr<File> file, ChunkMap map);
     /// The chunk is in the last file of read_from() by now; its memory goes.
     void on_disk(ChunkIndex chunk);

@@ -131,6 +131,7 @@ bool Downloads::has(const Digest& digest, std::uint64_t begin, std::uint64_t end
 
 void Downloads::open_partial(const transfer::OpenPartial& action) {
     const Digest digest = action.digest;
+    if (Download* download = find(digest); download != nullptr && !download->size) download->size = action.size;
     parts_.store.open_partial(
         digest, action.size,
         [this, digest, size = action.size](Result<std::shared_ptr<store::Partial>> opened) {
@@ -146,6 +147,10 @@ void Downloads::open_partial(const transfer::OpenPartial& action) {
                                          parts_.directory_out);
                 first_hand_.opened(digest, *opened);
                 advance_streams(digest, false);
+            } else if (const auto whole = parts_.store.find(digest); whole && whole->verified) {
+                // It came while somebody waited for something else.
+                parts_.transfer.on_complete_blob(parts_.now(), digest, whole->size, parts_.transfer_out);
+                came_whole(digest);
             } else if (cannot_be_kept(opened.error())) {
                 download.size = size;
                 pass_or_refuse(digest, opened.error());
@@ -221,11 +226,7 @@ void Downloads::unverify(const transfer::Unverify& action) {
     const auto at = downloads_.find(action.digest);
     if (at == downloads_.end() || !at->second.size) return;
     Download& download = at->second;
-    if (download.memory) {  // who was given what, and has it still in memory, is not worth keeping apart
-        parts_.transfer.cancel(parts_.now(), action.digest, parts_.transfer_out);
-        const std::string what = "bytes of " + action.digest.str() + " came by a chain that proved wrong";
-        return fail_all(action.digest, {Errc::corrupt, 0, what + "; ask for them again"});
-    }
+    if (download.memory) return fail_passed(action.digest);
     cut_streams(action, ChunkGrid(*download.size), download);
     download.wrong.insert(download.wrong.end(), action.chunks.begin(), action.chunks.end());
     if (download.partial) revoke(action.digest, download);  // else it goes on when the one before has ended
@@ -347,6 +348,7 @@ void Downloads::have(const Digest& digest, std::optional<ChunkIndex> chunk) {
     if (at == downloads_.end()) return;
     Download& download = at->second;
     download.moved = parts_.now();
+    if (chunk && is_unlike_passed(download, *chunk)) return fail_passed(digest);
     if (chunk && download.memory && !download.passing) download.memory->on_disk(*chunk);
     if (chunk) first_hand_.came(digest);
     if (chunk && download.passing) first_hand_.moves(digest);
@@ -423,7 +425,7 @@ void Downloads::fail_all(const Digest& digest, const Error& error) {
     if (Meters* meters = parts_.options.meters) {
         meters->blob_fetched(download.size.value_or(0), parts_.now() - download.since, false);
     }
-    parts_.directory.on_gone(parts_.now(), digest, parts_.directory_out);
+    if (!parts_.store.find(digest)) parts_.directory.on_gone(parts_.now(), digest, parts_.directory_out);
     parts_.store.park_partial(digest);
     for (auto& [ticket, waiter] : download.waiters) waiter(Status(tl::unexpect, error));
     for (const StreamId id : download.streams) {
@@ -482,7 +484,7 @@ void Downloads::is_whole(const Digest& digest, const Result<std::shared_ptr<stor
         if (!status) log::warn("partial.not_removed", {{"why", describe(status.error())}});
     });
     for (auto& [ticket, waiter] : download.waiters) waiter({});
-    end_streams_with(digest, *file, std::move(download.streams));
+    end_streams_with(digest, *file, download);
 }
 
 const std::vector<transfer::SourceShare>* Downloads::sources(const Digest& digest) {

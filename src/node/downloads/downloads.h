@@ -153,6 +153,7 @@ class Downloads {
         bool passing = false;  // `partial` is in memory, and holds what the streams need
         bool asking_room = false;
         std::shared_ptr<store::PassFile> memory;  // of its streams that began while it passed through
+        std::shared_ptr<const store::Partial> passed;  // of `memory`, since the blob is kept after all
     };
     struct Stream {
         Digest digest;
@@ -202,8 +203,8 @@ class Downloads {
     /// The reader may have what is before `ready`; it may close the stream from this.
     void tell_ready(Stream& stream, const store::Partial& partial, const std::shared_ptr<store::File>& file,
                     std::uint64_t ready);
-    /// These streams get their rest from the whole blob, which came by another way than their download.
-    void end_streams_with(const Digest& digest, const std::shared_ptr<store::File>& file, std::vector<StreamId> ids);
+    /// Its streams get their rest from the whole blob, which came by another way.
+    void end_streams_with(const Digest& digest, const std::shared_ptr<store::File>& file, const Download& ended);
     /// It was given wrong bytes.
     void cut_stream(StreamId id);
     /// See Transfer::on_late_chunk().
@@ -232,6 +233,10 @@ class Downloads {
     void on_passage(StreamId id, const store::Partial* partial, std::uint64_t ready,
                     const std::optional<Error>& failed);
     void try_keep(const Digest& digest);
+    /// This chunk of a blob that is kept after all has other links than what passed through.
+    [[nodiscard]] static bool is_unlike_passed(const Download& download, ChunkIndex chunk);
+    /// Who was given what, and has it still in memory, is not worth keeping apart.
+    void fail_passed(const Digest& digest);
     void keep(const Digest& digest, Download& download, std::shared_ptr<store::Partial> partial);
 
     Parts& parts_;

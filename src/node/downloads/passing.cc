@@ -87,6 +87,7 @@ void Downloads::begin_passing(const Digest& digest, Download& download, const Er
     const bool readable = why.code == Errc::no_space;
     download.partial = store::Partial::pass_through(digest, *download.size, readable ? begun : nullptr);
     download.memory = download.partial->memory();
+    download.passed = nullptr;
     download.passing = true;
     first_hand_.passes(digest);
     if (begun) {
@@ -186,13 +187,29 @@ void Downloads::try_keep(const Digest& digest) {
         });
 }
 
+bool Downloads::is_unlike_passed(const Download& download, ChunkIndex chunk) {
+    if (!download.passed || !download.partial || download.partial->grid().is_last(chunk)) return false;
+    const ByteView before = download.passed->link_before(chunk + 1);
+    return !before.empty() && !std::ranges::equal(before, download.partial->link_before(chunk + 1));
+}
+
+void Downloads::fail_passed(const Digest& digest) {
+    parts_.transfer.cancel(parts_.now(), digest, parts_.transfer_out);
+    const std::string what = "bytes of " + digest.str() + " came by a chain that proved wrong";
+    fail_all(digest, {Errc::corrupt, 0, what + "; ask for them again"});
+}
+
 /// Its readers go on with what is in memory; what comes from now on is on the disk.
 void Downloads::keep(const Digest& digest, Download& download, std::shared_ptr<store::Partial> partial) {
     log::info("blob.kept_after_all", {{"digest", digest.brief()}, {"bytes", *download.size}});
     full_until_ = {};
     download.passing = false;
-    download.memory->read_from(partial->file(), partial->map());
-    download.partial = std::move(partial);
+    download.passed = std::exchange(download.partial, std::move(partial));
+    const ChunkMap& here = download.partial->map();
+    for (ChunkIndex chunk = here.first_set(); chunk < here.count(); chunk = here.first_set(chunk + 1)) {
+        if (is_unlike_passed(download, chunk)) return fail_passed(digest);
+    }
+    download.memory->read_from(download.partial->file(), here);
     first_hand_.opened(digest, download.partial);
     if (find(digest) != &download) return;
     parts_.transfer.keep(parts_.now(), digest, download.partial->map(), parts_.transfer_out);

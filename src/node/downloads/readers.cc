@@ -192,27 +192,34 @@ void Downloads::cut_stream(StreamId id) {
 }
 
 void Downloads::end_streams_with(const Digest& digest, const std::shared_ptr<store::File>& file,
-                                 std::vector<StreamId> ids) {
+                                 const Download& ended) {
+    const auto info = parts_.store.find(digest);
+    const bool same_size = info && info->size == ended.size;
     const auto end = [this, file](StreamId id) {
         const auto stream = take_stream(id);
         if (stream && !stream->told_all) stream->on_news({file, stream->end, true, std::nullopt});
     };
-    std::erase_if(ids, [&](StreamId id) {
+    std::vector<StreamId> ids;  // that have begun
+    for (const StreamId id : ended.streams) {
         const auto at = streams_.find(id);
-        if (at != streams_.end() && !at->second.link.empty() && !at->second.told_all) return false;
-        end(id);
-        return true;
-    });
+        if (at == streams_.end()) continue;
+        if (!same_size && !at->second.told_all) {
+            const std::string what = digest.str() + " has another size than a manifest says";
+            take_stream(id)->on_news({nullptr, 0, false, Error{Errc::corrupt, 0, what}});
+        } else if (at->second.link.empty() || at->second.told_all) {
+            end(id);
+        } else {
+            ids.push_back(id);
+        }
+    }
     if (ids.empty()) return;
-    const auto info = parts_.store.find(digest);
-    const ChunkGrid grid(info ? info->size : 0);
+    const ChunkGrid grid(info->size);
     parts_.store.chain_of(digest, [this, end, grid, ids = std::move(ids)](const Result<Chain>& chain) {
         for (const StreamId id : ids) {
             const auto at = streams_.find(id);
             if (at == streams_.end()) continue;
             const Stream& stream = at->second;
-            const bool inside = chain && stream.end <= grid.blob_size();
-            const ByteView link = inside ? chain->state_before(grid.index_at(stream.ready)) : ByteView{};
+            const ByteView link = chain ? chain->state_before(grid.index_at(stream.ready)) : ByteView{};
             std::ranges::equal(stream.link, link) ? end(id) : cut_stream(id);
         }
         parts_.drain();

@@ -278,3 +278,34 @@ TEST_CASE("a client that is slow with a part keeps it, while another one gets th
     rig.take(part);
     CHECK(part.bytes == rig.part(0, 200'000));
 }
+
+TEST_CASE("a chunk that is on the disk is read from there, not from memory that has a piece of it") {
+    // A blob was kept after all while that chunk came: the client got the piece, and what the heap had behind it.
+    Disk disk(1);
+    const auto blob = store::make_blob(2 * kChunkSizeMin, 1);
+    disk.store->put_small(blob.digest, blob.data, false, store::Durability::deferred, [](const Status&) {});
+    store::PassFile memory(blob.grid);
+    REQUIRE(memory.pwrite(as_bytes("a piece"), 0));
+    disk.store->open_whole(blob.digest, [&](const auto& file) { memory.read_from(*file, ChunkMap(2, true)); });
+    Bytes read(blob.data.size());
+    REQUIRE(memory.pread(read, 0));
+    CHECK(read == blob.data);
+}
+
+TEST_CASE("a blob is not kept after all in a file that has other chunks than those which pass through") {
+    // Its readers would be given some of each.
+    FullNode rig;
+    FullNode::Reader first, next;
+    rig.open(first, 0, rig.blob.data.size());
+    REQUIRE(rig.play_until([&] { return first.last.ready_end > 1 * kMiB; }));
+    rig.leave_room(64 * kMiB);
+    const auto forged = store::make_blob(rig.blob.data.size(), 2);
+    rig.disk.store->open_partial(rig.blob.digest, rig.blob.data.size(), [&](const auto& partial) {
+        const auto landing = store::ChunkLanding::create(*partial, 1, forged.link(1), forged.link(2));
+        rig.disk.store->land(*landing, 0, store::make_block(forged.chunk(1)), std::nullopt,
+                             [](store::ChunkOutcome outcome) { REQUIRE(outcome == store::ChunkOutcome::stored); });
+    });
+    rig.open(next, 0, rig.blob.data.size());
+    CHECK(first.failed);
+    CHECK_FALSE(first.done);
+}

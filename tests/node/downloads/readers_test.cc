@@ -81,3 +81,27 @@ TEST_CASE("a client is given nothing of a download under another size") {
     REQUIRE(reader.failed);
     CHECK(reader.failed->code == Errc::busy);
 }
+
+TEST_CASE("a client that was promised less than the blob has gets no beginning of it when that is pushed") {
+    Puller node;
+    const Bytes blob = pattern(2 * kChunkSizeMin);
+    const Digest digest = digest_of(HashAlg::sha256, blob);
+    BodyReader reader;
+    reader.open(node.core, digest, 1000, 0, 1000);
+    node.disk.store->put_small(digest, blob, true, store::Durability::home, [](const Status&) {});
+    node.core.on_pushed(digest, blob.size());
+    CHECK_FALSE(reader.done);
+    CHECK(reader.failed);
+}
+
+TEST_CASE("who begins to follow a blob that has just become whole is given it") {
+    // One of several ranges that had waited for its registry: 503, and the directory was told that the blob was gone.
+    Following node(true);
+    node.origin.send(node.blob);
+    REQUIRE(node.disk.store->find(node.digest));
+    BodyReader late;
+    late.open(node.core, node.digest, node.blob.size(), 100, 200);
+    late.take(node.core);
+    CHECK(late.done);
+    CHECK(late.bytes == part_of(node.blob, 100, 200));
+}
