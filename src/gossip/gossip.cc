@@ -59,6 +59,7 @@ bool Gossip::any_member(const std::function<bool(const Member&)>& is) const {
     return core_->table().any([&](const Member& member) { return member.id != self().id && is(member); });
 }
 const Member* Gossip::find(NodeId id) const { return core_->table().find(id); }
+Instant Gossip::state_since(NodeId id) const { return core_->table().since(id); }
 const Member& Gossip::self() const { return core_->table().self(); }
 Counts Gossip::counts() const { return core_->table().counts(); }
 std::optional<Duration> Gossip::rtt(NodeId id) const { return core_->rtt(id); }

@@ -147,8 +147,10 @@ class Gossip {
     /// Whether `is` says so of one of them. Copies none, which counts with thousands; `state_since` is not set.
     [[nodiscard]] bool any_member(const std::function<bool(const Member&)>& is) const;
     /// nullptr for an unknown id. Valid until the next event. Self is found, too. `state_since` is not set: members()
-    /// and MemberChanged have it.
+    /// and MemberChanged have it, and state_since() tells it.
     [[nodiscard]] const Member* find(NodeId id) const;
+    /// Of one that find() knows.
+    [[nodiscard]] Instant state_since(NodeId id) const;
     [[nodiscard]] const Member& self() const;
     [[nodiscard]] Counts counts() const;
     /// Smoothed round trip of probes over open links; nothing before the first one.

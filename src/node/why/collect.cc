@@ -37,7 +37,7 @@ std::function<KnownNode(const NodeId&)> phone_book(const Core& core) {
         const bool self = id == core.gossip().self().id;
         const std::string name = member->name.empty() ? id.brief() : member->name;
         if (self) return KnownNode{id, name, MemberState::alive, {}};
-        return KnownNode{id, name, member->state, core.now() - member->state_since};
+        return KnownNode{id, name, member->state, core.now() - core.gossip().state_since(id)};
     };
 }
 

@@ -459,6 +459,20 @@ TEST_CASE("why: a part of an image is on its way") {
     CHECK(tells(cause_of(node.why("a/b:v1"), "parts_coming"), "On the way here: 1 of 1 part"));
 }
 
+TEST_CASE("why: an owner is away for as long as it is, not since the machine started") {
+    Asking node;
+    node.net.time = node.net.time + 4h;
+    meet(node.core, 2);
+    node.pass(30s);  // in which it answers nothing
+    const auto told = node.why("a/b:v1");
+    const auto& facts = cause_of(told, "owners_unreachable").facts;
+    REQUIRE(facts.size() == 1);
+    const std::string owners = listed(std::get<std::vector<std::string>>(facts.front().second));
+    CAPTURE(owners);
+    CHECK(owners.find("peer2 (dead for ") != std::string::npos);
+    CHECK(owners.find(" s)") != std::string::npos);
+}
+
 TEST_CASE("why: the receive pool is used up") {
     uv::Loop loop;
     LiveNode node(loop, 1);
