@@ -282,12 +282,14 @@ const Preheat::Run* Preheat::watch(std::uint64_t id) {
     const auto at = std::ranges::find(runs_, id, &Run::id);
     if (at == runs_.end()) return nullptr;
     at->watched_until = core_.now() + kWatchedFor;
+    at->stops_unwatched = false;
     return &*at;
 }
 
 void Preheat::step(std::uint64_t id) {
     const auto run = std::ranges::find(runs_, id, &Run::id);
     if (run == runs_.end() || run->ended != Instant::never()) return;
+    if (run->stops_unwatched && core_.now() >= run->watched_until) return call_off(*run);
     look(*run);
     if (run->ended != Instant::never()) return;
     core_.later(kStep, [this, id, here = std::weak_ptr(here_)] {
@@ -426,8 +428,9 @@ bool Preheat::stop(std::uint64_t id) {
     for (Run& run : runs_) {
         const bool same = run.name == at->name && run.wanted == at->wanted &&
                           std::ranges::is_permutation(run.manifests, at->manifests);
-        const bool unwatched = run.ended == Instant::never() && core_.now() >= run.watched_until;
-        if (run.id == id || (same && unwatched)) call_off(run);
+        if (!same || run.ended != Instant::never()) continue;
+        run.stops_unwatched = true;
+        if (run.id == id || core_.now() >= run.watched_until) call_off(run);
     }
     return true;
 }

@@ -60,6 +60,7 @@ class Preheat {
         std::set<NodeId> to_tell;  // their order, or that it is called off, waits for a dial
         Instant began, ended = Instant::never();
         Instant watched_until;
+        bool stops_unwatched = false;  // the same pull was stopped, and nobody has asked for this one since
         bool stopped = false;
         double bytes_per_second = 0;  // of all nodes, over the last seconds
         std::uint64_t bytes_here = 0;  // on all nodes that have not failed
@@ -88,8 +89,9 @@ class Preheat {
     [[nodiscard]] const Run* find(std::uint64_t id) const;
     /// The same, for somebody who waits for its end.
     [[nodiscard]] const Run* watch(std::uint64_t id);
-    /// With those of the same image and nodes that nobody watches: their terminal may be gone. Nodes keep what has
-    /// arrived. False: it is not known, or has ended.
+    /// With those of the same image and nodes that nobody watches: their terminal may be gone. One that was watched
+    /// a moment ago ends within seconds, unless it is again. Nodes keep what has arrived.
+    /// False: it is not known, or has ended.
     bool stop(std::uint64_t id);
 
   private:

@@ -1,7 +1,8 @@
 // Which nodes an image is brought to, and what members that order too much, or the same twice, get.
 #include "node/preheat/preheat.h"
 
-#include "tests/node/rig.h"
+#include "repo/values.h"
+#include "tests/node/downloads/outside_rig.h"
 
 using namespace fastreg;
 using namespace fastreg::node;
@@ -46,6 +47,40 @@ struct Ordered : LoneNode {
         }
         return reports;
     }
+    Service service{core, {}};
+    Preheat preheat{core, service, {4096, [] { return true; }}};
+};
+
+/// A mesh of one that has the manifest of an image, whose only blob comes from a registry as the test sends it.
+struct Preheating : Puller {
+    Preheating() {
+        const std::string type = "application/vnd.oci.image.manifest.v1+json";
+        const std::string text = R"({"schemaVersion":2,"mediaType":")" + type + R"(","layers":[],"config":)" +
+                                 R"({"mediaType":"a/b","digest":")" + blob.str() + R"(","size":4194304}})";
+        const ByteView manifest = as_bytes(text);
+        image = digest_of(HashAlg::sha256, manifest);
+        disk.store->put_small(image, Bytes(manifest.begin(), manifest.end()), true, store::Durability::durable,
+                              [](const Status& status) { REQUIRE(status); });
+        repo::ManifestValue value;
+        value.media_type = type;
+        value.size = text.size();
+        const repo::BlobLinkValue link{bytes.size(), repo::BlobLinkValue::Origin::pushed, {}};
+        core.write_rows("team/app",
+                        {{repo::manifest_key(image), value.encode()}, {repo::blob_key(blob), link.encode()}},
+                        [](const Status& status) { REQUIRE(status); });
+        core.downloads().first_hand().found_at(blob, {&origin, "team/app", false, "registry.example"});
+    }
+    std::uint64_t begin(const std::string& nodes = "all") {
+        std::uint64_t id = 0;
+        preheat.begin({{"", "team/app", {}}, image, nodes, ""},
+                      [&](const Result<std::uint64_t>& begun) { id = begun.value_or(0); });
+        pass(100ms);
+        REQUIRE(id != 0);
+        return id;
+    }
+    const Bytes bytes = fastreg::node::test::pattern(4U << 20U);
+    const Digest blob = digest_of(HashAlg::sha256, bytes);
+    Digest image;
     Service service{core, {}};
     Preheat preheat{core, service, {4096, [] { return true; }}};
 };
@@ -170,6 +205,19 @@ TEST_CASE("a stop also ends what its sender ordered of that image before it star
         if (report.text == "stopped") stopped.push_back(report.request);
     }
     CHECK(stopped == std::vector{before, now});
+}
+
+TEST_CASE("a stop also ends the same pull whose command was killed a moment ago, not one that is still waited for") {
+    // kill -9, the same command again, Ctrl-C: it said "stopped", and all nodes went on.
+    Preheating node;
+    const std::uint64_t killed = node.begin(), waited_for = node.begin(), repeated = node.begin();
+    for (const std::uint64_t id : {killed, waited_for, repeated}) REQUIRE(node.preheat.watch(id) != nullptr);
+    REQUIRE(node.preheat.stop(repeated));
+    node.pass(500ms);
+    CHECK_FALSE(node.preheat.watch(waited_for)->stopped);
+    node.pass(4s);
+    CHECK(node.preheat.find(killed)->stopped);
+    CHECK_FALSE(node.preheat.find(waited_for)->stopped);  // whatever became of its command after the stop
 }
 
 TEST_CASE("the more nodes pull the less often each reports, and none is asked or given up before its report is due") {
