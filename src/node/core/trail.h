@@ -21,6 +21,7 @@ enum class Happened : std::uint8_t {
     pulled,       // in chunks, from peers or a registry, in `took`
     mirrored,     // a manifest that this node fetched from its registry
     pull_failed,  // `code` and `text`: the error; `said`: by those that were asked
+    registry_failed,  // `code` and `text`: the error; `said`: the name of the registry
     evicted,      // made room
     collected,    // as garbage: no repository linked it
     bad_bytes,    // withdrawn: the file has other bytes than the digest says, or another size

@@ -149,11 +149,12 @@ void FirstHand::hear_word(const Digest& digest, Pull& pull, directory::Word word
     if (pull.fetching()) return;
     pull.terms.holds = false;
     if (word.told == wire::Told::missing) {
-        return pull.refuse({Errc::not_found, 0, "upstream has no " + digest.str() + ", as it told a node just now"});
+        const std::string what = "upstream has no " + digest.str() + ", as it told a node just now";
+        return pull.hear_refusal({Errc::not_found, 0, what});
     }
     const std::string left = std::to_string(millis_of(word.lives) / 1000 + 1);
     const std::string what = "upstream wants nobody to ask for " + digest.str() + " for another ";
-    pull.refuse({Errc::unavailable, 0, what + left + " s"});
+    pull.hear_refusal({Errc::unavailable, 0, what + left + " s"});
 }
 
 void FirstHand::lead(const Digest& digest, Pull& pull) {

@@ -36,6 +36,7 @@ class FirstHand {
     void close();
     /// Which registry has this blob, and where. The last 65,536 are remembered.
     void found_at(const Digest& digest, Origin::Place place);
+    [[nodiscard]] bool has_registry(const Digest& digest) { return places_->find(digest) != nullptr; }
 
     // Of a download.
     /// The directory names nobody who has it whole; `partial` may not be there yet, and never is for what `passes`.

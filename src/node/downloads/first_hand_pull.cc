@@ -128,7 +128,9 @@ void FirstHand::Pull::on_not_stored(store::ChunkOutcome outcome, int os_errno) {
     if (beside) owner_.wrong_.put(digest_, true);
     parts_.store.drop_partial(digest_, [](const Status&) {});
     const std::string what = "what upstream sent of " + digest_.str() + " does not have this digest; ask again";
-    owner_.events_.failed(digest_, {Errc::corrupt, 0, what});
+    const Error error{Errc::corrupt, 0, what};
+    note_failure(error);
+    owner_.events_.failed(digest_, error);
 }
 
 void FirstHand::Pull::go_apart() {

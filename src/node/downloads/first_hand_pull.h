@@ -55,6 +55,11 @@ class FirstHand::Pull final : public OutsideFetch {
     /// The registry gives nothing now, to whatever node. From another member it may still come: the transfer core knows
     /// when nobody is left.
     void refuse(const Error& error);
+    /// The same, by what it said to another node.
+    void hear_refusal(const Error& error) {
+        note_failure(error);
+        refuse(error);
+    }
 
   private:
     void on_chunk(ChunkIndex chunk) override;

@@ -202,6 +202,11 @@ void OutsideFetch::on_end(Status status, Duration rest) {
            rest);
 }
 
+void OutsideFetch::note_failure(const Error& error) {
+    parts_.note(digest_, {.what = Happened::registry_failed, .code = error.code, .text = describe_outside(error),
+                          .said = place_.site.substr(0, place_.site.find('@'))});
+}
+
 void OutsideFetch::failed(const Error& error, Duration rest) {
     stop();
     // A connection that broke is made anew, and one that fell silent if it had given something or was crowded out. Who
@@ -212,6 +217,7 @@ void OutsideFetch::failed(const Error& error, Duration rest) {
     const bool hopeless = rest > kRestMost || (!broke && !crowded_out && !(silent && given_));
     if (error.code == Errc::timeout) failures_ += 2;  // it has cost seconds
     log::warn("upstream.fetch_failed", {{"digest", digest_.brief()}, {"why", describe(error)}, {"again", !hopeless}});
+    note_failure(error);
     if (hopeless || ++failures_ >= kTries) {
         wake = parts_.now() + std::max<Duration>(kRetryMax, rest);
         return on_refused(error, rest);

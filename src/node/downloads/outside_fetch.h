@@ -54,6 +54,8 @@ class OutsideFetch : public Origin::Receiver {
     /// After a failure, or because the registry wants it.
     [[nodiscard]] bool rests() const { return parts_.now() < again_; }
     [[nodiscard]] const ChunkGrid& grid() const { return partial->grid(); }
+    /// For `fastreg why` and `fastreg pull`: the download may end much later, and for lack of members that have it.
+    void note_failure(const Error& error);
 
     // Each of these may stop() this; it must not destroy it before the next deadline.
     virtual void on_chunk(ChunkIndex chunk) = 0;

@@ -54,7 +54,10 @@ void Passage::on_not_stored(store::ChunkOutcome outcome, int os_errno) {
     if (outcome == store::ChunkOutcome::disk_error) return end_with({Errc::io, os_errno, "reading " + what});
     // A part of it may be of an earlier pull that found the disk full, and be what is wrong.
     if (!parts_.transfer.status(digest_)) parts_.store.drop_partial(digest_, [](const Status&) {});
-    end_with({Errc::corrupt, 0, "what upstream sent of " + digest_.str() + " does not have this digest; ask again"});
+    const Error error{Errc::corrupt, 0,
+                      "what upstream sent of " + digest_.str() + " does not have this digest; ask again"};
+    note_failure(error);
+    end_with(error);
 }
 
 void Passage::end_with(const Error& error) {

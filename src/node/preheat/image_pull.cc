@@ -145,8 +145,9 @@ void ImagePull::fetch(Part part) {
         if (cannot_be_kept(here.error())) return self->fail(part.digest, why);
         // The first try says best what is the matter: who sent bad bytes then is silent later.
         if (!waits && part.why.empty()) part.why = std::move(why);
-        if (!waits && ++part.tries == kTries) return self->fail(part.digest, part.why);
-        if (!waits) self->why_ = about(part.digest, part.why);
+        why = self->with_registry(part.digest, part.why);
+        if (!waits && ++part.tries == kTries) return self->fail(part.digest, why);
+        if (!waits) self->why_ = about(part.digest, why);
         self->core_.later(kTryAgain, [self, part] { self->fetch(part); });
     };
     const auto ticket = core_.downloads().acquire(part.digest, part.size, false, std::nullopt, answered);
@@ -172,6 +173,14 @@ std::string ImagePull::cause_of(const Digest& digest, const Error& error) {
         if (same && !event.said.empty()) return event.said + ": " + why;
     }
     return why;
+}
+
+std::string ImagePull::with_registry(const Digest& digest, const std::string& why) {
+    const std::vector<Event> trail = core_.trail(digest);
+    const auto failed = std::ranges::find(trail, Happened::registry_failed, &Event::what);
+    if (failed == trail.end() || failed->at < began_) return why;
+    const std::string said = "fetching it from " + failed->said + " failed: " + failed->text;
+    return why.starts_with(failed->text) ? said : said + "; " + why;
 }
 
 std::string ImagePull::about(const Digest& digest, const std::string& why) { return why + " (" + digest.str() + ")"; }

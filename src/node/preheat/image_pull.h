@@ -62,6 +62,8 @@ class ImagePull : public std::enable_shared_from_this<ImagePull> {
     void on_here(const Part& part);
     /// Why a blob did not come, and what those said who have it.
     [[nodiscard]] std::string cause_of(const Digest& digest, const Error& error);
+    /// That, behind the last error of its registry, if there was one during this pull.
+    [[nodiscard]] std::string with_registry(const Digest& digest, const std::string& why);
     /// The cause in front: lines are read from there, and cut behind.
     [[nodiscard]] static std::string about(const Digest& digest, const std::string& why);
     void fail(const Digest& digest, const std::string& why);
@@ -70,6 +72,7 @@ class ImagePull : public std::enable_shared_from_this<ImagePull> {
     Core& core_;
     Service& service_;
     const registry::Name name_;
+    const Instant began_ = core_.now();
     std::vector<Digest> manifests_;  // to be read
     const std::function<void()> on_end_;
     std::vector<Part> blobs_;        // to be fetched

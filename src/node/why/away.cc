@@ -108,6 +108,23 @@ void why_failed(const BlobFacts& blob, Causes& causes) {
 
 }  // namespace
 
+void why_registry(const BlobFacts& blob, Causes& causes) {
+    const Event* failed = event_of(blob, Happened::registry_failed);
+    if (failed == nullptr || blob.info || blob.finishing) return;
+    const Event* pulled = event_of(blob, Happened::pulled);
+    const Instant came = blob.download ? blob.download->last_chunk : Instant::never();
+    if ((pulled != nullptr && pulled->at >= failed->at) || (came != Instant::never() && came > failed->at)) return;
+    causes.problem(cause::kRegistryFailed,
+                   "Fetching it from its registry " + failed->said + " failed on " +
+                       moment(failed->wall_ms, blob.wall_ms) + often(*failed) + ": " + failed->text + ".",
+                   "Reach that registry from this node (`curl -I`, a proxy, a firewall), or have the blob mended "
+                   "there; then pull again.")
+        .with("at_ms", failed->wall_ms)
+        .with("registry", failed->said)
+        .with("error", std::string(name_of(failed->code)))
+        .with("times", failed->times);
+}
+
 void why_gone(const BlobFacts& blob, Causes& causes) {
     why_gone_or_damaged(blob, causes);
     why_failed(blob, causes);

@@ -59,6 +59,7 @@ inline constexpr Code kDirectoryCopying = "directory_copying";
 inline constexpr Code kHoldersAway = "holders_away";
 inline constexpr Code kPartLeft = "part_left";
 inline constexpr Code kPullFailed = "last_pull_failed";
+inline constexpr Code kRegistryFailed = "registry_failed";
 inline constexpr Code kNoRoom = "no_room";
 inline constexpr Code kEvicted = "evicted";
 inline constexpr Code kCollected = "collected";

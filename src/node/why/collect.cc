@@ -20,7 +20,7 @@ constexpr std::array<std::string_view, 12> kOtherAlgorithms{"md5",     "sha1",  
 
 constexpr std::size_t kPartsMax = 65'536;   // more than one manifest can name
 constexpr std::size_t kPartsAskedOf = 128;  // of the others only this node's store is looked at
-constexpr std::size_t kComingExplained = 4;  // as many as are pulled at once
+constexpr std::size_t kPartsExplained = 4;  // as many as are pulled at once
 
 bool is_other_digest(std::string_view text) {
     const auto colon = text.find(':');
@@ -78,6 +78,7 @@ BlobFacts blob_facts(Core& core, const Digest& digest, std::uint64_t wall_ms) {
     }
     blob.download = core.transfer().explain(core.now(), digest);
     if (blob.download) blob.registry_rate = core.downloads().first_hand().rate_of(digest);
+    blob.mirrored = core.downloads().first_hand().has_registry(digest);
     blob.finishing = core.downloads().finishing(digest);
     if (!blob.info && !blob.download && !blob.finishing) {
         for (const auto& partial : store.partials()) {
@@ -103,6 +104,11 @@ void add_about(const Digest& digest, Causes&& from, std::vector<Cause>& to) {
         each.facts.insert(each.facts.begin(), {"digest", digest.str()});
         to.push_back(std::move(each));
     }
+}
+
+void add_of_part(const Digest& digest, Causes&& from, std::vector<Cause>& to) {
+    for (Cause& each : from.all()) each.text = digest.brief() + ": " + each.text;
+    add_about(digest, std::move(from), to);
 }
 
 void add_all(Causes&& from, std::vector<Cause>& to) {
@@ -331,10 +337,23 @@ class ReferenceWalk : public std::enable_shared_from_this<ReferenceWalk> {
             const BlobFacts blob = blob_facts(core_, part.digest, facts_.wall_ms);
             Causes of_part;
             why_coming(node_, blob, of_part);
+            why_registry(blob, of_part);
             why_peers(blob, of_part);
-            for (Cause& each : of_part.all()) each.text = part.digest.brief() + ": " + each.text;
-            add_about(part.digest, std::move(of_part), to);
-            if (++explained == kComingExplained) return;
+            add_of_part(part.digest, std::move(of_part), to);
+            if (++explained == kPartsExplained) return;
+        }
+    }
+
+    void explain_failed(std::vector<Cause>& to) {
+        std::size_t explained = 0;
+        for (const PartFacts& part : facts_.parts) {
+            if (part.here || core_.transfer().downloading(part.digest) || core_.trail(part.digest).empty()) continue;
+            const BlobFacts blob = blob_facts(core_, part.digest, facts_.wall_ms);
+            Causes of_part;
+            why_registry(blob, of_part);
+            if (of_part.all().empty()) continue;
+            add_of_part(part.digest, std::move(of_part), to);
+            if (++explained == kPartsExplained) return;
         }
     }
 
@@ -357,6 +376,7 @@ class ReferenceWalk : public std::enable_shared_from_this<ReferenceWalk> {
             }
         }
         explain_coming(told.causes);
+        explain_failed(told.causes);
         Causes of_node;
         why_node(node_, of_node);
         add_all(std::move(of_node), told.causes);

@@ -91,8 +91,9 @@ void why_it_waits(const BlobFacts& blob, Causes& causes) {
         const std::string outlook =
             pull.jammed ? "they have not heard this node either, so it waits longer than usual"
                         : "at " + span_in_words(pull.patience) + " it is given up, and clients are told 503";
-        const std::string advice = pull.jammed ? "`tc -s qdisc`: look at this node's own uplink"
-                                               : "`fastreg peers`: start, or reach, the members that hold it";
+        std::string advice = "`fastreg peers`: start, or reach, the members that hold it";
+        if (blob.mirrored) advice = "`fastreg why` on a node that asked its registry tells what that said; " + advice;
+        if (pull.jammed) advice = "`tc -s qdisc`: look at this node's own uplink";
         Cause& told = causes.problem(cause::kNoSource,
                                      "No member that has a missing chunk has answered for " +
                                          span_in_words(pull.without_source) + "; " + outlook + ".",

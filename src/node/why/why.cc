@@ -29,6 +29,7 @@ void why_blob(const NodeFacts& node, const BlobFacts& blob, Causes& causes) {
     } else {
         why_away(node, blob, causes);
     }
+    why_registry(blob, causes);
     why_upload_limit(node, blob, causes);
     if (!blob.info) why_gone(blob, causes);
     why_peers(blob, causes);

@@ -107,6 +107,7 @@ struct BlobFacts {
     std::uint64_t from_registry = 0;                // and the bytes of it that this node fetched from its registry
     std::optional<store::PartialInfo> partial;      // that nobody fills now
     std::optional<transfer::DownloadView> download;
+    bool mirrored = false;                          // a registry is known to have it
     std::uint64_t registry_rate = 0;                // bytes a second that its registry gives at most; 0: no limit
     bool finishing = false;                         // pulled to the last chunk, and not in its place yet
     std::vector<transfer::Quarantine> quarantines;

@@ -1,6 +1,7 @@
 // Which nodes an image is brought to, and what members that order too much, or the same twice, get.
 #include "node/preheat/preheat.h"
 
+#include "node/why/collect.h"
 #include "repo/values.h"
 #include "tests/node/downloads/outside_rig.h"
 
@@ -77,6 +78,21 @@ struct Preheating : Puller {
         pass(100ms);
         REQUIRE(id != 0);
         return id;
+    }
+    /// The registry sends the blob up to there.
+    void give(std::uint64_t end) {
+        for (; origin.at < end; origin.at += 16384) {
+            REQUIRE(origin.receiver != nullptr);
+            (void)origin.receiver->on_bytes(ByteView(bytes).subspan(origin.at, 16384));
+        }
+    }
+    /// The sentences of that cause.
+    std::string why(const std::string& about, std::string_view code) {
+        std::string text;
+        explain(core, node_facts(core), *parse_subject(about), [&](const WhyAnswer& told) {
+            for (const Cause& cause : told.causes) text += cause.code == code ? cause.text + " " + cause.act : "";
+        });
+        return text;
     }
     const Bytes bytes = fastreg::node::test::pattern(4U << 20U);
     const Digest blob = digest_of(HashAlg::sha256, bytes);
@@ -218,6 +234,44 @@ TEST_CASE("a stop also ends the same pull whose command was killed a moment ago,
     node.pass(4s);
     CHECK(node.preheat.find(killed)->stopped);
     CHECK_FALSE(node.preheat.find(waited_for)->stopped);  // whatever became of its command after the stop
+}
+
+TEST_CASE("a registry that fails a layer is named by the pull, and by why") {
+    // Both blamed the members, and only the log told of the registry.
+    Preheating node;
+    const std::uint64_t id = node.begin();
+    std::string error;
+    SUBCASE("it breaks off and is silent then, until the pull is given up for lack of a source") {
+        node.give(1U << 20U);
+        node.origin.receiver->on_end(fail(Errc::network, error = "connection reset"));
+        node.pass(3s);
+        CHECK(node.why(node.blob.str(), "registry_failed").find(error) != std::string::npos);
+        CHECK(node.why(node.blob.str(), "no_source_answers").find("its registry") != std::string::npos);
+        node.pass(8s);
+    }
+    SUBCASE("it has no such blob") { node.origin.receiver->on_end(fail(Errc::not_found, error = "answered 404")); }
+    SUBCASE("it sends other bytes") {
+        REQUIRE(node.origin.send(Bytes(node.bytes.size())));
+        error = "does not have this digest";
+    }
+    node.pass(1s);
+    for (const std::string& told : {node.preheat.find(id)->nodes.begin()->second.report.text,
+                                    node.why(node.blob.str(), "registry_failed"),
+                                    node.why("team/app@" + node.image.str(), "registry_failed")}) {
+        CAPTURE(told);
+        CHECK(told.find("registry.example") != std::string::npos);
+        CHECK(told.find(error) != std::string::npos);
+        CHECK(told.find(error) == told.rfind(error));
+    }
+}
+
+TEST_CASE("a registry that has failed and gives again is not told of") {
+    Preheating node;
+    node.begin();
+    node.origin.receiver->on_end(fail(Errc::network, "connection reset"));
+    node.pass(1s);
+    node.give(1U << 20U);
+    CHECK(node.why(node.blob.str(), "registry_failed").empty());
 }
 
 TEST_CASE("the more nodes pull the less often each reports, and none is asked or given up before its report is due") {
