@@ -32,6 +32,10 @@ void why_holders(const BlobFacts& blob, Causes& causes) {
                            listed(away) + ".",
                        "Start those nodes, or mend the network to them: `fastreg peers`.")
             .with("holders", ids);
+    } else if (found.authoritative && blob.mirrored) {
+        causes.plain(cause::kNobody,
+                     "It is not here, and no member that can be reached is known to have it; it is mirrored.",
+                     std::string(kPullFromRegistry));
     } else if (found.authoritative) {
         causes.problem(cause::kNobody,
                        "It is not here, and no member that can be reached is known to have it.",

@@ -367,6 +367,7 @@ class ReferenceWalk : public std::enable_shared_from_this<ReferenceWalk> {
         if (facts_.digest) {
             BlobFacts blob = blob_facts(core_, *facts_.digest, facts_.wall_ms);
             blob.found = found_;
+            blob.mirrored = blob.mirrored || facts_.mirrored;
             blob.size_by_row = facts_.row_size;
             // A digest that the repository does not have is unknown by that name, whoever holds the bytes.
             if (linked || known(blob)) {

@@ -21,6 +21,10 @@ void why_registry(const BlobFacts& blob, Causes& causes);
 // why/copies.cc: the copies of it that count.
 void why_copies(const NodeFacts& node, const BlobFacts& blob, Causes& causes);
 
+/// What to do about something mirrored that no member has.
+inline constexpr std::string_view kPullFromRegistry =
+    "Pull it, with a client or `fastreg pull`: what no member has is asked of its registry.";
+
 /// The last of that kind; nullptr when none is remembered.
 [[nodiscard]] const Event* event_of(const BlobFacts& blob, Happened what);
 /// ", 3 times since this node remembers", or nothing for once.

@@ -20,12 +20,31 @@ std::vector<std::string> owner_names(const ReferenceFacts& reference) {
     return names;
 }
 
+/// Nobody can push under a mirrored name.
+std::string pull_or(const ReferenceFacts& reference, std::string push) {
+    return reference.mirrored ? std::string(kPullFromRegistry) : std::move(push);
+}
+
+/// A sentence with a space in front, or nothing.
+std::string last_refusal(const ReferenceFacts& reference) {
+    if (!reference.refused) return {};
+    return " Its registry failed " + span_in_words(reference.refused_ago) + " ago: " + *reference.refused + ".";
+}
+
 void why_nothing_of_it(const ReferenceFacts& reference, Causes& causes) {
     if (reference.refused) {
         causes.problem(cause::kRepositoryUnknown,
                        "No member has anything of " + reference.repository + ", and its registry did not give it " +
                            span_in_words(reference.refused_ago) + " ago: " + *reference.refused + ".",
                        "Reach that registry from this node (`curl -I`, a proxy, a firewall), or compare the name.")
+            .with("owners", owner_names(reference));
+        return;
+    }
+    if (reference.mirrored) {
+        causes.plain(cause::kRepositoryUnknown,
+                     "No member has anything of " + reference.repository + " yet, which is mirrored; whether its "
+                     "registry has it was not asked.",
+                     std::string(kPullFromRegistry))
             .with("owners", owner_names(reference));
         return;
     }
@@ -42,7 +61,7 @@ void why_tag(const ReferenceFacts& reference, Causes& causes) {
     const RowFacts& row = reference.tag_row;
     if (row.there && row.deleted) {
         causes.problem(cause::kTagDeleted, name + " was deleted on " + written(row, reference) + ".",
-                       "Push it again; the log of that node (`tag.deleted`) names the client.")
+                       pull_or(reference, "Push it again; the log of that node (`tag.deleted`) names the client."))
             .with("at_ms", row.wall_ms)
             .with("writer", row.writer.str());
     } else if (row.there) {
@@ -54,6 +73,13 @@ void why_tag(const ReferenceFacts& reference, Causes& causes) {
             .with("owners", owner_names(reference));
     } else if (!reference.any_rows) {
         why_nothing_of_it(reference, causes);
+    } else if (reference.mirrored) {
+        causes.plain(cause::kTagUnknown,
+                     "No member has the tag " + reference.tag + " of " + reference.repository + ", which is mirrored" +
+                         (reference.tags.empty() ? "" : "; they have " + listed(reference.tags)) + "." +
+                         last_refusal(reference),
+                     std::string(kPullFromRegistry))
+            .with("tags", reference.tags);
     } else {
         causes.problem(cause::kTagUnknown,
                        reference.repository + " has no tag " + reference.tag +
@@ -74,7 +100,7 @@ void why_link(const ReferenceFacts& reference, Causes& causes) {
                        reference.repository + ":" + reference.tag + " names " + what + ", and the repository " +
                            (row.there ? "had that manifest deleted on " + written(row, reference)
                                       : std::string("does not have that manifest")) + ".",
-                       "Push the image again.");
+                       pull_or(reference, "Push the image again."));
     } else if (row.there && !row.deleted) {
         causes.good(cause::kLinked, reference.repository + " has it as a " + (manifest ? "manifest" : "blob") +
                                         (reference.row_size ? " of " + human_bytes(*reference.row_size) : "") +
@@ -85,15 +111,21 @@ void why_link(const ReferenceFacts& reference, Causes& causes) {
     } else if (row.there && row.writer == repo::kReleased) {
         causes.problem(cause::kLinkDeleted, what + " went from " + reference.repository + " with the last manifest "
                                                 "that named it: it is answered 404 by that name.",
-                       "Push it again; `manifest.deleted` in the logs names the client.");
+                       pull_or(reference, "Push it again; `manifest.deleted` in the logs names the client."));
     } else if (row.there) {
         causes.problem(cause::kLinkDeleted, what + " was deleted from " + reference.repository + " on " +
                                                 written(row, reference) + ": it is answered 404 by that name.",
-                       "Push it again; the log of that node (`blob.deleted`, `manifest.deleted`) names the client.")
+                       pull_or(reference, "Push it again; the log of that node (`blob.deleted`, `manifest.deleted`) "
+                                          "names the client."))
             .with("at_ms", row.wall_ms)
             .with("writer", row.writer.str());
     } else if (!reference.any_rows) {
         why_nothing_of_it(reference, causes);
+    } else if (reference.mirrored) {
+        causes.plain(cause::kNotLinked,
+                     "No member has " + what + " as a part of " + reference.repository + ", which is mirrored." +
+                         last_refusal(reference),
+                     std::string(kPullFromRegistry));
     } else {
         causes.problem(cause::kNotLinked,
                        reference.repository + " does not have " + what + ": it is answered 404 by that name, whoever "
@@ -126,9 +158,7 @@ void why_elsewhere(const ReferenceFacts& reference, std::uint64_t elsewhere, std
     std::string text = "Not here, and fetched from " + from + " when asked for: " + std::to_string(elsewhere) + of_all +
                        " that it names.";
     if (unlooked > 0) text += " Not looked into: " + std::to_string(unlooked) + " more.";
-    if (reference.refused) {
-        text += " Its registry failed " + span_in_words(reference.refused_ago) + " ago: " + *reference.refused + ".";
-    }
+    text += last_refusal(reference);
     causes.plain(cause::kPartsElsewhere, text).with("elsewhere", elsewhere).with("unlooked", unlooked);
 }
 

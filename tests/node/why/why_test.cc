@@ -147,6 +147,36 @@ TEST_CASE("a blob that is not here: who has it, and what became of the copy") {
     CHECK(known(blob));
 }
 
+TEST_CASE("of what is mirrored, and nobody has, a pull is advised and no push") {
+    // A push under such a name is refused, and a pull works.
+    ReferenceFacts reference;
+    reference.repository = "registry.example/team/app";
+    reference.tag = "v1";
+    reference.who = facts().who;
+    reference.mirrored = true;
+    Causes causes;
+    why_reference({}, reference, causes);
+    reference.any_rows = true;
+    why_reference({}, reference, causes);
+    reference.tag_row = {.there = true, .deleted = true, .writer = peer(1)};
+    why_reference({}, reference, causes);
+    reference.tag.clear();
+    reference.digest = Digest{};
+    why_reference({}, reference, causes);
+    auto blob = facts();
+    blob.found = held_by({});
+    blob.mirrored = true;
+    why_blob({}, blob, causes);
+    Codes codes;
+    for (const Cause& cause : causes.all()) {
+        CAPTURE(cause.act);
+        CHECK(cause.act.find("its registry") != std::string::npos);
+        CHECK(cause.act.find("ush") == std::string::npos);
+        codes.emplace_back(cause.code);
+    }
+    CHECK(codes == Codes{"repository_unknown", "tag_unknown", "tag_deleted", "not_linked", "nobody_holds_it"});
+}
+
 TEST_CASE("a download without a source tells when it is given up; in a jam, where to look instead") {
     auto blob = facts();
     blob.download = transfer::DownloadView{};
