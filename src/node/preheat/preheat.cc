@@ -48,6 +48,11 @@ Result<std::size_t> read_count(std::string_view wanted) {
                                             "' names no nodes; write all, a number, or zone:NAME");
 }
 
+/// By "all", or by its zone.
+bool is_meant(std::string_view wanted, const Member& member) {
+    return wanted == "all" || (wanted.starts_with(kZoneWord) && wanted.substr(kZoneWord.size()) == member.zone);
+}
+
 /// Why a member is waited for no longer, until it is back; empty for one that is.
 std::string_view absence_of(const Member* member, bool long_silent) {
     if (member == nullptr || member->state == MemberState::left) return "it left the mesh";
@@ -104,9 +109,8 @@ Result<std::vector<NodeId>> choose_nodes(std::string_view wanted, const Digest& 
 std::map<NodeId, std::string> nodes_away(std::string_view wanted, const std::vector<Member>& members) {
     std::map<NodeId, std::string> away;
     for (const Member& member : members) {
-        const bool meant = wanted == "all" || wanted == std::string(kZoneWord) + member.zone;
         const bool down = member.state == MemberState::stopping || member.state == MemberState::dead;
-        if (meant && down) away.emplace(member.id, member.name);
+        if (is_meant(wanted, member) && down) away.emplace(member.id, member.name);
     }
     return away;
 }
@@ -308,7 +312,7 @@ void Preheat::end_if_over(std::uint64_t id) {
 }
 
 void Preheat::look(Run& run) {
-    take_in_returned(run);
+    take_in_late(run);
     pull_here(run);
     const NodeId self = core_.store().identity().node;
     // When thousands end together some last reports find no way in: the fewer are left, the sooner they are asked.
@@ -332,12 +336,12 @@ void Preheat::look(Run& run) {
                                   {"ms", millis_of(run.ended - run.began)}});
 }
 
-void Preheat::take_in_returned(Run& run) {
-    std::erase_if(run.away, [&](const auto& entry) {
-        const Member* member = core_.gossip().find(entry.first);
-        if (member == nullptr || member->state != MemberState::alive) return false;
-        run.nodes[member->id].name = member->name;
-        return true;
+void Preheat::take_in_late(Run& run) {
+    (void)core_.gossip().any_member([&](const Member& member) {  // members() would copy thousands, twice a second
+        if (member.state != MemberState::alive) return false;
+        run.away.erase(member.id);
+        if (is_meant(run.wanted, member) && !run.nodes.contains(member.id)) run.nodes[member.id].name = member.name;
+        return false;
     });
 }
 

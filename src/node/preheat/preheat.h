@@ -111,7 +111,8 @@ class Preheat {
     void look(Run& run);
     /// The last one may have ended: who waits is told at once.
     void end_if_over(std::uint64_t id);
-    void take_in_returned(Run& run);
+    /// Those of "all", or of the zone, that have come back or joined since it began.
+    void take_in_late(Run& run);
     void pull_here(Run& run);
     /// As many as may be dialled now, of all runs; the others soon.
     void tell_waiting();

@@ -274,6 +274,22 @@ TEST_CASE("a registry that has failed and gives again is not told of") {
     CHECK(node.why(node.blob.str(), "registry_failed").empty());
 }
 
+TEST_CASE("a node that joins meanwhile is one of all, and of its zone") {
+    // It was left out without a word.
+    Preheating node;
+    const std::uint64_t all = node.begin(), zone = node.begin("zone:"), one = node.begin("1"), own = node.begin("");
+    meet(node.core, 2);  // of the zone without a name, as this node is
+    meet(node.core, 3, 1, "10.0.1.1", 7947, "b");
+    node.pass(500ms);
+    const auto told = [&](std::uint64_t id) {
+        return std::ranges::count_if(node.preheat.find(id)->nodes, [](const auto& each) { return each.second.told; });
+    };
+    CHECK(told(all) == 3);
+    CHECK(told(zone) == 2);
+    CHECK(told(one) == 1);
+    CHECK(told(own) == 1);
+}
+
 TEST_CASE("the more nodes pull the less often each reports, and none is asked or given up before its report is due") {
     CHECK(ReportPace{16, 4096}.every() == 500ms);
     CHECK(ReportPace{2600, 4096}.every() == 2600ms);
