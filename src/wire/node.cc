@@ -22,7 +22,7 @@ enum QueryKey { kQueryDigests = 1, kQueryLeft = 2 };
 enum QueryItemKey { kItemDigest = 1 };
 enum OrderKey { kOrderName = 1, kOrderManifests = 2, kOrderReportMs = 3 };
 enum ReportKey { kReportState = 1, kReportBlobs = 2, kReportBlobsLeft = 3, kReportBytes = 4, kReportBytesLeft = 5,
-                 kReportText = 6 };
+                 kReportText = 6, kReportBytesFound = 7 };
 enum LinksKey { kLinksLinked = 1, kLinksShards = 2, kLinksAway = 3, kLinksLeft = 4 };
 
 constexpr std::size_t kDepartureSize = 24;  // id, and the epoch, little-endian
@@ -98,6 +98,7 @@ Frame encode_one(const PullReport& m) {
         .put(kReportBytes, m.bytes)
         .put(kReportBytesLeft, m.bytes_left)
         .put(kReportText, std::string_view(m.text).substr(0, kHomeTextMax));
+    if (m.bytes_found != 0) body.put(kReportBytesFound, m.bytes_found);
     return {kPullReport, 0, m.request, body.finish()};
 }
 
@@ -119,7 +120,8 @@ Result<NodeMessage> decode_report(const Frame& frame, MapReader& body) {
                  body.number(kReportBlobsLeft),
                  body.number(kReportBytes),
                  body.number(kReportBytesLeft),
-                 std::string(body.text(kReportText, kHomeTextMax))};
+                 std::string(body.text(kReportText, kHomeTextMax)),
+                 body.number(kReportBytesFound)};
     if (m.blobs_left > m.blobs || m.bytes_left > m.bytes) body.reject("has more left than there is");
     FR_TRY(body.status());
     return NodeMessage(std::move(m));

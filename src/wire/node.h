@@ -96,6 +96,7 @@ struct PullReport {
     std::uint64_t bytes = 0;
     std::uint64_t bytes_left = 0;
     std::string text;  // for people: why it failed, or tries again
+    std::uint64_t bytes_found = 0;  // of those that are not left: they were here before, and did not have to come
     bool operator==(const PullReport&) const = default;
 };
 

@@ -29,6 +29,7 @@ TEST_CASE("the messages about images to pull come back as they were, the longest
     for (const NodeMessage& message :
          {NodeMessage(order), NodeMessage(PullOrder{8, "team/app", {}, 0}),
           NodeMessage(PullReport{9, PullState::running, 12, 3, 1'000'000, 999'999, {}}),
+          NodeMessage(PullReport{9, PullState::running, 12, 3, 1'000'000, 400'000, {}, 500'000}),
           NodeMessage(PullReport{10, PullState::failed, 1, 1, 5, 5, "no room"})}) {
         const Frame frame = encode(message);
         CHECK(frame.body.size() <= 65'524);

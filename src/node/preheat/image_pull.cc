@@ -17,6 +17,11 @@ constexpr std::size_t kAtOnce = 4;
 /// A blob that cannot be had may only have lost those who had it: in a crowd that starts together this is common.
 constexpr int kTries = 5;
 constexpr Duration kTryAgain = 2s;
+
+/// The last chunk counts in full.
+std::uint64_t bytes_of(const ChunkMap& chunks, std::uint64_t size) {
+    return chunks.set_count() * ChunkGrid(size).chunk_size();
+}
 }  // namespace
 
 Client own_client() {
@@ -135,7 +140,9 @@ void ImagePull::fetch(Part part) {
         --open_;
         return;
     }
-    on_their_way_[part.digest] = {part.size};
+    const std::uint64_t stored = stored_of(part);
+    const bool first = on_their_way_.insert_or_assign(part.digest, Arriving{part.size, 0, stored}).second;
+    if (first) found_bytes_ += stored;
     const auto answered = [self = shared_from_this(), part](const Status& here) mutable {
         if (!self->running()) return;
         if (here) return self->on_here(part);
@@ -153,6 +160,14 @@ void ImagePull::fetch(Part part) {
     const auto ticket = core_.downloads().acquire(part.digest, part.size, false, std::nullopt, answered);
     const auto arriving = on_their_way_.find(part.digest);
     if (arriving != on_their_way_.end()) arriving->second.ticket = ticket;
+}
+
+std::uint64_t ImagePull::stored_of(const Part& part) const {
+    if (core_.store().find(part.digest)) return part.size;
+    for (const auto& partial : core_.store().partials()) {
+        if (partial.digest == part.digest) return std::min(part.size, bytes_of(partial.map, partial.size));
+    }
+    return 0;
 }
 
 void ImagePull::on_here(const Part& part) {
@@ -202,16 +217,17 @@ void ImagePull::end(wire::PullState state, std::string why) {
     on_end_();
 }
 
-wire::PullReport ImagePull::report() const {
+wire::PullReport ImagePull::report() {
     std::uint64_t came = 0;
-    for (const auto& [digest, arriving] : on_their_way_) {
+    for (auto& [digest, arriving] : on_their_way_) {
         const auto live = core_.transfer().status(digest);
-        if (!live || !live->size) continue;
-        came += std::min(arriving.size, live->chunks.set_count() * ChunkGrid(*live->size).chunk_size());
+        const std::uint64_t now = live && live->size ? bytes_of(live->chunks, *live->size) : 0;
+        arriving.have = std::clamp(now, arriving.have, arriving.size);
+        came += arriving.have;
     }
     return {0,      state_, count_, count_ - here_count_,
             bytes_, bytes_ - std::min(bytes_, here_bytes_ + came),
-            why_};
+            why_,   found_bytes_};
 }
 
 }  // namespace fastreg::node

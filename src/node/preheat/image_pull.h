@@ -27,7 +27,7 @@ class ImagePull : public std::enable_shared_from_this<ImagePull> {
     static std::shared_ptr<ImagePull> start(Core& core, Service& service, registry::Name name,
                                             std::vector<Digest> manifests, std::function<void()> on_end);
     /// The request number is 0.
-    [[nodiscard]] wire::PullReport report() const;
+    [[nodiscard]] wire::PullReport report();
     /// Begins nothing more, and ends what nobody else waits for; what has arrived stays.
     void stop();
 
@@ -59,6 +59,8 @@ class ImagePull : public std::enable_shared_from_this<ImagePull> {
     /// Of either question. It is asked again after a 429 or 5xx: owners and registries come back.
     void on_refusal(Part part, const ServiceAnswer& said);
     void fetch(Part part);
+    /// Bytes of it in the store, whole or in a partial file.
+    [[nodiscard]] std::uint64_t stored_of(const Part& part) const;
     void on_here(const Part& part);
     /// Why a blob did not come, and what those said who have it.
     [[nodiscard]] std::string cause_of(const Digest& digest, const Error& error);
@@ -80,6 +82,7 @@ class ImagePull : public std::enable_shared_from_this<ImagePull> {
     struct Arriving {
         std::uint64_t size = 0;
         Downloads::Ticket ticket = 0;
+        std::uint64_t have = 0;  // bytes, as last seen: no download tells them between two tries, nor at its end
     };
     std::map<Digest, Arriving> on_their_way_;
     std::size_t open_ = 0;  // questions and fetches
@@ -88,6 +91,7 @@ class ImagePull : public std::enable_shared_from_this<ImagePull> {
     std::string why_;      // it failed, or a blob has to be tried again
     std::uint64_t count_ = 0, bytes_ = 0;            // of all that is known
     std::uint64_t here_count_ = 0, here_bytes_ = 0;  // of what is here
+    std::uint64_t found_bytes_ = 0;                  // that were here when their blob was begun
 };
 
 }  // namespace fastreg::node

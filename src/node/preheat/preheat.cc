@@ -415,8 +415,9 @@ void Preheat::count(Run& run) {
         const std::uint64_t here = state.report.bytes - state.report.bytes_left;
         run.bytes_here += here;
         // Node by node: one that fails or starts anew takes nothing from the rate of the others.
-        run.bytes_came += here - std::min(here, state.bytes_counted);
-        state.bytes_counted = here;
+        const std::uint64_t came = here - std::min(here, state.report.bytes_found);
+        run.bytes_came += came - std::min(came, state.bytes_counted);
+        state.bytes_counted = came;
     }
     const Duration passed = core_.now() - std::max(run.measured, run.began);
     const Duration rate_over = std::max(kRateOver, pace_of(run.nodes.size()).every());

@@ -44,7 +44,7 @@ class Preheat {
         wire::PullReport report;
         bool told = false;
         bool gone = false;  // it has failed only in that it died, stopped or left: it may come back
-        std::uint64_t bytes_counted = 0;  // that it had at the last count
+        std::uint64_t bytes_counted = 0;  // that had come to it at the last count
         Instant heard;  // or told first
         Instant asked;
         [[nodiscard]] bool over() const { return report.state != wire::PullState::running; }

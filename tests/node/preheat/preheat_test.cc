@@ -290,6 +290,42 @@ TEST_CASE("a node that joins meanwhile is one of all, and of its zone") {
     CHECK(told(own) == 1);
 }
 
+TEST_CASE("chunks that were here are no part of the rate, after a stop and when a blob is tried again") {
+    // Nodes that took 6 MiB/s were said to take 24, and some that got nothing to be done in 20 s.
+    Preheating node;
+    std::uint64_t id = node.begin();
+    node.give(2U << 20U);
+    node.pass(5s);
+    SUBCASE("tried again") { node.origin.receiver->on_end(fail(Errc::not_found, "answered 404")); }
+    SUBCASE("stopped, and ordered again of a node whose first report is late") {
+        REQUIRE(node.preheat.stop(id));
+        id = node.begin();
+        meet(node.core, 2);
+        node.pass(1s);
+        const wire::PullReport report{id, wire::PullState::running, 2, 1, 4U << 20U, 2U << 20U, {}, 2U << 20U};
+        node.core.on_frame(peer(2), wire::Purpose::directory, wire::encode(report));
+    }
+    const Preheat::Run& run = *node.preheat.find(id);
+    for (int i = 0; i < 12; ++i) {
+        node.pass(500ms);
+        CHECK(run.bytes_per_second == 0);
+        CHECK(run.bytes_here >= 2U << 20U);
+    }
+}
+
+TEST_CASE("a pull that goes on from a partial file tells what it found, and has the rate of what comes") {
+    Preheating node;
+    const std::uint64_t first = node.begin();
+    node.give(2U << 20U);
+    REQUIRE(node.preheat.stop(first));
+    const Preheat::Run& run = *node.preheat.find(node.begin());
+    node.pass(1s);
+    node.give(3U << 20U);
+    node.pass(2s);
+    CHECK(run.nodes.begin()->second.report.bytes_found / 1024 == 2048);  // and the manifest
+    CHECK(run.bytes_per_second == 512 * 1024);
+}
+
 TEST_CASE("the more nodes pull the less often each reports, and none is asked or given up before its report is due") {
     CHECK(ReportPace{16, 4096}.every() == 500ms);
     CHECK(ReportPace{2600, 4096}.every() == 2600ms);
