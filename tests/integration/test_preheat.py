@@ -299,6 +299,7 @@ def test_ctrl_c_ends_it_everywhere_and_it_goes_on_from_there():
             return next(cause for cause in causes if cause["cause"] == code)
         check(digest_of(layer) in why("team/app:v1", "parts_coming")["do"], "`why` names the layer")
         check("awaited_chunk" in why(digest_of(layer), "downloading"), "and the chunk")
+        until(lambda: "`upload-limit`; SIGHUP" in mesh[1].cli("why", "team/app:v1").stdout, "and the limit at work", 5)
         equal(mesh[1].json("pull", "--stop", str(number))["state"], "stopped", "one that nobody waits for")
         until(quiet, "no byte moves any more", 10)
         mesh[1].cli("pull", "--stop", "team/app:v1", code=2)

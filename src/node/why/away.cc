@@ -91,11 +91,13 @@ void why_no_room(const BlobFacts& blob, const Event& failed, std::optional<std::
         .with("times", failed.times);
 }
 
+}  // namespace
+
 void why_failed(const BlobFacts& blob, Causes& causes) {
     const Event* failed = event_of(blob, Happened::pull_failed);
     if (failed == nullptr) return;
     const bool told = blob.found && *blob.found;
-    const auto size = blob.partial ? std::optional(blob.partial->size) : told ? (*blob.found)->size : std::nullopt;
+    const auto size = blob.partial ? std::optional(blob.partial->size) : told ? (*blob.found)->size : blob.size_by_row;
     if (failed->code == Errc::no_space) return why_no_room(blob, *failed, size, causes);
     causes.problem(cause::kPullFailed,
                    "The last pull of it failed on " + moment(failed->wall_ms, blob.wall_ms) + often(*failed) + ": " +
@@ -109,8 +111,6 @@ void why_failed(const BlobFacts& blob, Causes& causes) {
         .with("said", failed->said)
         .with("times", failed->times);
 }
-
-}  // namespace
 
 void why_registry(const BlobFacts& blob, Causes& causes) {
     const Event* failed = event_of(blob, Happened::registry_failed);

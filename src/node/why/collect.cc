@@ -348,13 +348,27 @@ class ReferenceWalk : public std::enable_shared_from_this<ReferenceWalk> {
         std::size_t explained = 0;
         for (const PartFacts& part : facts_.parts) {
             if (part.here || core_.transfer().downloading(part.digest) || core_.trail(part.digest).empty()) continue;
-            const BlobFacts blob = blob_facts(core_, part.digest, facts_.wall_ms);
+            BlobFacts blob = blob_facts(core_, part.digest, facts_.wall_ms);
+            blob.size_by_row = part.size;
             Causes of_part;
             why_registry(blob, of_part);
+            // A failure that a later pull has made good says nothing of the image.
+            const Event *failed = event_of(blob, Happened::pull_failed), *pulled = event_of(blob, Happened::pulled);
+            if (failed != nullptr && (pulled == nullptr || pulled->at < failed->at)) why_failed(blob, of_part);
             if (of_part.all().empty()) continue;
             add_of_part(part.digest, std::move(of_part), to);
             if (++explained == kPartsExplained) return;
         }
+    }
+
+    /// Once: the limit is one for all.
+    void explain_served(std::vector<Cause>& to) {
+        const auto is_served = [this](const PartFacts& part) { return core_.transfer().serving(part.digest); };
+        const auto part = std::ranges::find_if(facts_.parts, is_served);
+        if (part == facts_.parts.end()) return;
+        Causes of_part;
+        why_upload_limit(node_, blob_facts(core_, part->digest, facts_.wall_ms), of_part);
+        add_of_part(part->digest, std::move(of_part), to);
     }
 
     void finish() {
@@ -378,6 +392,7 @@ class ReferenceWalk : public std::enable_shared_from_this<ReferenceWalk> {
         }
         explain_coming(told.causes);
         explain_failed(told.causes);
+        explain_served(told.causes);
         Causes of_node;
         why_node(node_, of_node);
         add_all(std::move(of_node), told.causes);

@@ -16,6 +16,8 @@ void why_peers(const BlobFacts& blob, Causes& causes);
 void why_away(const NodeFacts& node, const BlobFacts& blob, Causes& causes);
 /// What became of the copy that was here, and of the last pull.
 void why_gone(const BlobFacts& blob, Causes& causes);
+/// Of the last pull alone.
+void why_failed(const BlobFacts& blob, Causes& causes);
 /// What went wrong when its registry was asked last, unless more of it has come since.
 void why_registry(const BlobFacts& blob, Causes& causes);
 // why/copies.cc: the copies of it that count.

@@ -326,6 +326,16 @@ TEST_CASE("a pull that goes on from a partial file tells what it found, and has 
     CHECK(run.bytes_per_second == 512 * 1024);
 }
 
+TEST_CASE("why of an image tells that there was no room for a layer") {
+    // After a preheat had failed for that, it said that the layer is fetched when it is asked for.
+    Preheating node;
+    auto limits = store_options(1);
+    limits.max_bytes = 1U << 20U;
+    node.disk.store->set_limits(limits);
+    node.begin();
+    CHECK(node.why("team/app@" + node.image.str(), "no_room").starts_with(node.blob.brief() + ": It could not be"));
+}
+
 TEST_CASE("the more nodes pull the less often each reports, and none is asked or given up before its report is due") {
     CHECK(ReportPace{16, 4096}.every() == 500ms);
     CHECK(ReportPace{2600, 4096}.every() == 2600ms);
