@@ -128,12 +128,14 @@ void why_slow(const BlobFacts& blob, Causes& causes) {
         if (slowest == nullptr || peer.chunk_takes > slowest->chunk_takes) slowest = &peer;
     }
     if (slowest == nullptr) return;
+    const Duration takes = slowest->chunk_takes;
     causes.plain(cause::kPeerSlow,
-                 node_in_words(blob.who(slowest->node)) + " takes " + span_in_words(slowest->chunk_takes) +
+                 node_in_words(blob.who(slowest->node)) + " takes " +
+                     (takes < 2s ? std::to_string(millis_of(takes)) + " ms" : span_in_words(takes)) +
                      " for a chunk, and has " + count_of(slowest->asked, "chunk") + " of it to send.",
                  "`fastreg why` on that node names its `upload-limit`; else its disk, or the network between the two.")
         .with("node_id", slowest->node.str())
-        .with("chunk_ms", static_cast<std::uint64_t>(millis_of(slowest->chunk_takes)));
+        .with("chunk_ms", static_cast<std::uint64_t>(millis_of(takes)));
 }
 
 }  // namespace

@@ -234,6 +234,21 @@ TEST_CASE("a blob on its way, and peers that are not asked: only what concerns i
     CHECK(codes_of(blob) == Codes{"downloading"});
 }
 
+TEST_CASE("a slow peer is told with its milliseconds") {
+    // "takes less than 1 s for a chunk" read like praise.
+    auto blob = facts();
+    blob.download = transfer::DownloadView{};
+    blob.download->peers = {{peer(1), transfer::Said::answers, 4, true, 2, {}}};
+    const auto told = [&](Duration takes) {
+        blob.download->peers.front().chunk_takes = takes;
+        Causes causes;
+        why_blob({}, blob, causes);
+        return causes.all().at(1).text;
+    };
+    CHECK(told(350ms).starts_with("node1 takes 350 ms for a chunk"));
+    CHECK(told(12s).starts_with("node1 takes 12 s for a chunk"));
+}
+
 TEST_CASE("the trail remembers the last of each kind, of those that something happened to last") {
     Trail trail;
     Digest digest;
