@@ -232,7 +232,10 @@ class Parser {
             if (flag != std::string::npos) return what.substr(flag, what.find(' ', flag) - flag) + " takes no value";
         }
         if (what.find(" required") == std::string::npos) return what;
-        if (what.starts_with("--")) return what.substr(0, what.find(':')) + " wants a value behind it";
+        if (what.starts_with("--")) {
+            const bool twice = what.find(": At Most ") != std::string::npos;
+            return what.substr(0, what.find(':')) + (twice ? " is given more than once" : " wants a value behind it");
+        }
         const std::string word = what.substr(0, what.find(' '));
         if (chosen == nullptr) return word + " is missing";
         const std::string name(name_of(chosen->command));

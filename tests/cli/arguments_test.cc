@@ -150,6 +150,11 @@ TEST_CASE("a value that is missing or out of range is refused in plain words") {
     CHECK(complaint({"config", "check", "--default", "--json"}).find("TOML") != std::string::npos);
 }
 
+TEST_CASE("a flag that takes one value and is given twice is not said to lack it") {
+    CHECK(complaint({"pull", "a:1", "--nodes", "all", "--nodes", "2"}) == "--nodes is given more than once");
+    CHECK(complaint({"pull", "a:1", "--nodes"}) == "--nodes wants a value behind it");
+}
+
 TEST_CASE("a switch takes no value") {
     CHECK(complaint({"peers", "--watch=maybe"}) == "--watch takes no value");
     CHECK(complaint({"status", "--json=x"}) == "--json takes no value");
