@@ -328,7 +328,7 @@ class Store::Impl : public std::enable_shared_from_this<Impl> {
     std::unordered_set<Digest> was_synced_;
     std::unordered_set<Digest> settling_;  // the same, while cache.db is being synced
     std::deque<Digest> to_sync_;
-    std::vector<Digest> to_sync_later_;  // there was no descriptor: at the next look
+    std::vector<Digest> to_sync_later_;  // they could not be opened: at the next look
     std::deque<std::pair<Digest, std::uint64_t>> unended_;  // garbage whose file or row the disk did not let go; size
     bool syncing_ = false;
     bool verifying_ = false;

@@ -196,24 +196,31 @@ void Store::Impl::sync_next() {
     });
 }
 
-/// Makes a visible blob survive a loss of power. One that cannot be synced is withdrawn, but not for want of a
-/// descriptor; one that was not hashed yet is left alone, since "synced" in a row means both.
+/// Makes a visible blob survive a loss of power. One that cannot be synced is withdrawn, but not while its file is
+/// there and cannot be opened; one that was not hashed yet is left alone, since "synced" in a row means both.
 void Store::Impl::sync_now(const Digest& digest, Done done) {
     const auto info = catalog.find(digest);
     if (!info || info->synced || !info->verified) {
         done({});
         return;
     }
+    struct Synced {
+        Status status;
+        bool put_off = false;  // nothing was tried that could have lost bytes
+    };
     on_disk(
         lane_of(digest),
-        [shared = shared, digest]() -> Status {
-            FR_TRY_ASSIGN(const auto file,
-                          shared->fs.open(shared->layout.blob(digest), OpenMode::write));
-            FR_TRY(file->fdatasync());
-            return shared->fs.fsync_dir(shared->layout.shelf(digest));
+        [shared = shared, digest]() -> Synced {
+            // A sync needs no right to write, which a file from a backup may not give.
+            const auto file = shared->fs.open(shared->layout.blob(digest), OpenMode::read);
+            if (!file) return {tl::unexpected<Error>(file.error()), file.error().code != Errc::not_found};
+            Status status = (*file)->fdatasync();
+            if (status) status = shared->fs.fsync_dir(shared->layout.shelf(digest));
+            return {status, !status && status.error().code == Errc::busy};
         },
-        [this, digest, done = std::move(done)](Status status) {
-            if (!status && status.error().code == Errc::busy) {  // nothing was tried that could have lost bytes
+        [this, digest, done = std::move(done)](const Synced& synced) {
+            const Status& status = synced.status;
+            if (synced.put_off) {
                 if (to_sync_later_.empty()) log::warn("store.sync_put_off", {{"why", describe(status.error())}});
                 to_sync_later_.push_back(digest);
                 done(status);

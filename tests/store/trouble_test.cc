@@ -188,3 +188,30 @@ TEST_CASE("without a descriptor nothing is withdrawn, and all goes on when there
         CHECK(landing->os_errno() == EROFS);
     }
 }
+
+TEST_CASE("a copy that cannot be opened to be synced is kept, unless its file is gone") {
+    // A good one was deleted when it could only be read, as after a restore, or when one open failed.
+    Troubled rig;
+    const auto blob = make_blob(300'000, 3);
+    const auto partial = rig.filled(blob);
+    int code = 0;
+    SUBCASE("it may only be read") { rig.fs.fail_open_to_write_of("/data/blobs/", EACCES); }
+    SUBCASE("there is no memory") { code = ENOMEM; }
+    SUBCASE("the disk fails once") { code = EIO; }
+    SUBCASE("it is gone") { code = ENOENT; }
+    if (code != 0) rig.fs.fail_read_after(0, code);
+    REQUIRE(rig.finish(partial, Durability::deferred));
+    if (code == ENOENT) {
+        CHECK(rig.withdrawn.size() == 1);
+        CHECK_FALSE(rig.store->find(blob.digest));
+        return;
+    }
+    CHECK(rig.withdrawn.empty());
+    REQUIRE(rig.store->find(blob.digest));
+    CHECK(rig.store->find(blob.digest)->synced == (code == 0));  // it is not tried again at once
+    rig.store->tick(Instant{7'000'000'000});
+    CHECK(rig.store->totals().unsynced == 0);
+    rig.kill();
+    rig.fs.power_cut_all();
+    CHECK(rig.fs.contents(blob_path(blob.digest)) == blob.data);
+}

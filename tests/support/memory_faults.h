@@ -33,7 +33,7 @@ struct MemoryFaults {
             return !prefix.empty() && path.starts_with(prefix) ? code : 0;
         }
     };
-    OfPath read_of, write_of, sync_of;
+    OfPath read_of, write_of, sync_of, open_to_write_of;
 
     bool tracing = false;
     std::vector<std::string> trace;
@@ -57,7 +57,7 @@ struct MemoryFaults {
         fail_at = stop_at = fail_read_at = kNever;
         fail_for_ever = false;
         fail_stat_path.clear();
-        read_of = write_of = sync_of = {};
+        read_of = write_of = sync_of = open_to_write_of = {};
     }
 };
 

@@ -40,6 +40,9 @@ Result<std::unique_ptr<File>> MemoryFs::open(const std::string& path, OpenMode m
         if (!inode) return os_fail(ENOENT, "open", path);
         if (inode->is_directory) return os_fail(EISDIR, "open", path);
         if (mode == OpenMode::create_new) return os_fail(EEXIST, "make", path);
+        if (const int code = disk_->faults.open_to_write_of.on(path); code != 0 && mode != OpenMode::read) {
+            return os_fail(code, "open", path);
+        }
     }
     return std::make_unique<MemoryFile>(disk_, inode, path, mode != OpenMode::read);
 }

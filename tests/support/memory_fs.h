@@ -42,6 +42,8 @@ class MemoryFs final : public store::Fs {
     void fail_read_of(const std::string& prefix, int os_errno);
     void fail_write_of(const std::string& prefix, int os_errno);
     void fail_sync_of(const std::string& prefix, int os_errno);
+    /// Every open, but for reading only, of a file that is there and whose path begins so.
+    void fail_open_to_write_of(const std::string& prefix, int os_errno);
     /// As if the machine lost power just before the nth operation from now: everything fails with EIO
     /// until power_cut().
     void stop_after(std::uint64_t n);

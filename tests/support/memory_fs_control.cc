@@ -61,6 +61,11 @@ void MemoryFs::fail_read_after(std::uint64_t n, int os_errno) {
     disk_->faults.fail_read_errno = os_errno;
 }
 
+void MemoryFs::fail_open_to_write_of(const std::string& prefix, int os_errno) {
+    const std::lock_guard lock(disk_->mutex);
+    disk_->faults.open_to_write_of = {prefix, os_errno};
+}
+
 void MemoryFs::stop_after(std::uint64_t n) {
     const std::lock_guard lock(disk_->mutex);
     disk_->faults.stop_at = disk_->faults.operations + n;
