@@ -70,8 +70,8 @@ class Partial {
     friend class ChunkLanding;
     friend class PartialOps;
 
-    /// spoiled: it was verified under a chain that disagrees; who began before that has lost its place,
-    /// who comes now writes aside.
+    /// spoiled: it was verified under a chain that disagrees, or a second landing began to write over it; who began
+    /// before that has lost its place, who comes now writes aside.
     enum class ChunkState : std::uint8_t { empty, landing, verified, spoiled };
     [[nodiscard]] std::atomic<ChunkState>& state(ChunkIndex i) { return states_[i]; }
 

@@ -186,6 +186,9 @@ Status PartialOps::hash_stored(ChunkLanding& landing, const Piece& piece) {
 
 Status PartialOps::bring_in(ChunkLanding& landing) {
     if (!landing.aside_) return {};
+    // Who owns the chunk has hashed bytes that are written over now, and the copy may fail half way.
+    auto expected = Partial::ChunkState::landing;
+    landing.partial_->state(landing.index_).compare_exchange_strong(expected, Partial::ChunkState::spoiled);
     const auto& grid = landing.partial_->grid();
     return copy_range(*landing.aside_, 0, *landing.partial_->file_, grid.offset_of(landing.index_),
                       grid.size_of(landing.index_));

@@ -1,5 +1,9 @@
 // One chunk lands: from a peer that may lie, twice at once, by another chain, or on trial.
+#include <cerrno>
+
+#include "store/layout.h"
 #include "tests/store/rig.h"
+#include "tests/support/holding_executor.h"
 
 using namespace fastreg;
 using namespace fastreg::store;
@@ -80,6 +84,29 @@ TEST_CASE("a second landing cannot spoil what the first has hashed already") {
     CHECK(holds(**partial, blob, 0));
     liar.reset();
     for (const auto& file : rig.fs.files()) CHECK(file.find("aside-") == std::string::npos);
+}
+
+TEST_CASE("a second landing that is brought in by half takes its place from the first") {
+    // The first one went on over bytes that it had hashed and that were others by then, and they counted as verified.
+    Rig rig;
+    const auto blob = make_blob(2 * kChunkSizeMin, 3);
+    auto forged = make_blob(2 * kChunkSizeMin, 4);
+    forged.digest = blob.digest;
+    const auto partial = rig.open_partial(blob);
+    REQUIRE(partial);
+    const auto first = *ChunkLanding::create(*partial, 0, {}, blob.link(1));
+    std::optional<ChunkOutcome> of_first;
+    const auto keep = [&](ChunkOutcome o) { of_first = o; };
+    const auto half = kChunkSizeMin / 2;
+    rig.store->land(first, 0, make_block(blob.chunk(0).first(half)), std::nullopt, keep);
+    rig.fs.fail_write_of(Layout(kDir).partial(blob.digest), ENOSPC);
+    CHECK(rig.land(*partial, forged, 0) == ChunkOutcome::disk_full);
+    rig.fs.clear_faults();
+    rig.store->land(first, half, make_block(blob.chunk(0).last(half)), std::nullopt, keep);
+    CHECK(of_first == ChunkOutcome::conflict);
+    CHECK_FALSE((*partial)->map().has(0));
+    CHECK(rig.land(*partial, blob, 0) == ChunkOutcome::stored);
+    CHECK(holds(**partial, blob, 0));
 }
 
 TEST_CASE("the second landing wins when the first one stalls") {
