@@ -204,8 +204,9 @@ ChunkOutcome PartialOps::record(const ChunkLanding& landing, bool wrote) {
     if (partial.map_.has(i)) {  // by another landing, or long ago: maybe other bytes, under another chain
         return agrees(i, landing.start_) && agrees(i + 1, landing.end_) ? ChunkOutcome::stored : ChunkOutcome::conflict;
     }
-    // `wrote` false: it was found stored, and then fell to a conflict.
-    if (!wrote || !agrees(i, landing.start_) || !agrees(i + 1, landing.end_)) {
+    // It was found stored, and then fell to a conflict. What is there by now may be another landing's.
+    if (!wrote) return ChunkOutcome::conflict;
+    if (!agrees(i, landing.start_) || !agrees(i + 1, landing.end_)) {
         partial.state(i).store(Partial::ChunkState::spoiled);
         return ChunkOutcome::conflict;
     }

@@ -261,3 +261,37 @@ TEST_CASE("a landing that fell to a conflict has lost its place for good") {
     CHECK(rig.land(*partial, blob, 1) == ChunkOutcome::stored);
     CHECK(holds(**partial, blob, 1));
 }
+
+TEST_CASE("a landing that wrote nothing does not open the chunk of another to be written again") {
+    // It had found a chunk that then fell to a conflict, and was answered after a third had written the true one.
+    test::MemoryFs fs;
+    test::HoldingExecutor executor;
+    log::set_level(log::Level::off);
+    const auto store = *Store::open(fs, executor, test_options());
+    const auto blob = make_blob(3 * kChunkSizeMin, 8);
+    const auto forged = make_blob(3 * kChunkSizeMin, 9);
+    std::shared_ptr<Partial> partial;
+    store->open_partial(blob.digest, blob.data.size(), [&](auto opened) { partial = *opened; });
+    REQUIRE(partial);
+    std::vector<ChunkOutcome> told;
+    const auto keep = [&](ChunkOutcome o) { told.push_back(o); };
+    const auto land = [&](const TestBlob& from, ChunkIndex i, std::function<void(ChunkOutcome)> done) {
+        const auto landing = *ChunkLanding::create(partial, i, from.link(i), from.link(i + 1));
+        store->land(landing, 0, make_block(from.chunk(i)), std::nullopt, std::move(done));
+    };
+    land(blob, 0, [](ChunkOutcome) {});
+    executor.hold();
+    land(forged, 1, [&](ChunkOutcome o) {
+        keep(o);
+        executor.hold();
+        land(blob, 1, keep);  // the third
+    });
+    land(blob, 1, keep);
+    executor.let_go();
+    executor.let_go();
+    REQUIRE(told == std::vector{ChunkOutcome::conflict, ChunkOutcome::conflict, ChunkOutcome::stored});
+    land(forged, 1, keep);
+    CHECK(told.back() == ChunkOutcome::conflict);
+    CHECK(partial->map().has(1));
+    CHECK(holds(*partial, blob, 1));
+}
