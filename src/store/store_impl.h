@@ -336,6 +336,7 @@ class Store::Impl : public std::enable_shared_from_this<Impl> {
     std::uint64_t uploads_ = 0;
     std::uint64_t upload_bytes_ = 0;
     std::uint64_t partial_bytes_ = 0;
+    std::uint64_t opening_bytes_ = 0;  // promised to partial blobs whose open is under way, beyond what their slots say
     bool room_refused_ = false;  // since the last tick
     std::uint64_t dirty_bytes_ = 0;  // landed since the chunk maps were written
     std::uint64_t free_bytes_ = 0;

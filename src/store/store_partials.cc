@@ -62,14 +62,12 @@ void Store::Impl::open_in_room(const Digest& digest, std::uint64_t size,
     const auto slot = slots.find(digest);
     std::optional<CachedPartial> known;
     const std::uint64_t before = slot != slots.end() ? slot->second.size() : 0;
-    std::uint64_t others = unwritten_bytes();
+    const std::uint64_t promised = slot != slots.end() ? slot->second.unwritten() : 0;
+    const std::uint64_t others = unwritten_bytes() - promised;
     std::uint64_t missing = size;
-    if (slot != slots.end()) {
-        others -= slot->second.unwritten();
-        if (before == size) {
-            known = slot->second.known;
-            missing = slot->second.unwritten();
-        }
+    if (slot != slots.end() && before == size) {
+        known = slot->second.known;
+        missing = promised;
     }
     partial_bytes_ -= before;
     if (auto status = room_for(size); !status) {
@@ -77,6 +75,10 @@ void Store::Impl::open_in_room(const Digest& digest, std::uint64_t size,
         done(tl::unexpected<Error>(std::move(status).error()));
         return;
     }
+    // One that the last look has no room for is about to be refused: it must not keep others out, or cost copies.
+    const bool may_fit = fits(size) || free_bytes_ >= options_.min_free_bytes + others + missing;
+    const std::uint64_t opening = may_fit ? missing - std::min(missing, promised) : 0;
+    opening_bytes_ += opening;
     partial_bytes_ += size;
     on_disk(
         lane_of(digest),
@@ -85,8 +87,9 @@ void Store::Impl::open_in_room(const Digest& digest, std::uint64_t size,
             FR_TRY(shared->free_space.room_for(missing, min_free, others));
             return PartialOps::open(shared->fs, shared->layout, digest, size, known);
         },
-        [this, digest, size, before, done](Result<PartialOps::Opened> opened) {
-            const auto end = [this, digest, size, before, done](Result<std::shared_ptr<Partial>> partial) {
+        [this, digest, size, before, opening, done](Result<PartialOps::Opened> opened) {
+            const auto end = [this, digest, size, before, opening, done](Result<std::shared_ptr<Partial>> partial) {
+                opening_bytes_ -= opening;
                 if (partial) {
                     slots.insert_or_assign(digest, Slot{{}, *partial, true, {0}});
                 } else {

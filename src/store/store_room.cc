@@ -55,9 +55,9 @@ void Store::Impl::tell_refused(const Error& why) {
     if (observer.on_no_space) observer.on_no_space();
 }
 
-/// What open and idle partial blobs were promised and have not written.
+/// What partial blobs were promised and have not written: open ones, idle ones, and those being opened.
 std::uint64_t Store::Impl::unwritten_bytes() const {
-    std::uint64_t sum = 0;
+    std::uint64_t sum = opening_bytes_;
     for (const auto& [digest, slot] : slots) sum += slot.unwritten();
     return sum;
 }

@@ -191,6 +191,41 @@ TEST_CASE("room is promised once") {
     CHECK(rig.open_partial(second));
 }
 
+TEST_CASE("room is promised once, also while the first file is being opened") {
+    // The layers of an image are asked for at once: each was told that the same free bytes were its own.
+    test::MemoryFs fs(8U << 20U);
+    test::HoldingExecutor executor;
+    log::set_level(log::Level::off);
+    auto options = test_options();
+    options.min_free_bytes = 1U << 20U;
+    const auto store = *Store::open(fs, executor, std::move(options));
+    fs.set_capacity(5U << 19U);  // since the store looked
+    std::vector<std::uint64_t> opened;
+    const auto open = [&](std::uint64_t size) {
+        store->open_partial(make_blob(8, size).digest, size, [&opened, size](auto partial) {
+            if (partial) return opened.push_back(size);
+            CHECK(partial.error().code == Errc::no_space);
+        });
+    };
+    executor.hold();
+    SUBCASE("two that do not fit together") {
+        open(1'000'000);
+        open(900'000);
+        executor.let_go();
+        CHECK(opened == std::vector<std::uint64_t>{1'000'000});
+        open(10'000);  // the first counts once, the second not at all
+        CHECK(opened.size() == 2);
+    }
+    SUBCASE("one that can never fit keeps no other out") {
+        open(1ULL << 30U);
+        open(2ULL << 30U);
+        open(3ULL << 30U);
+        open(900'000);
+        executor.let_go();
+        CHECK(opened == std::vector<std::uint64_t>{900'000});
+    }
+}
+
 TEST_CASE("a partial blob begins anew when its size turns out to be another") {
     // The first size was a peer's claim.
     Rig rig;
