@@ -162,8 +162,8 @@ inline Digest in_shard_of_others(const Core& core, Digest digest) {
 /// A mesh of one.
 struct LoneNode {
     explicit LoneNode(const std::vector<Endpoint>& seeds = {}, std::uint64_t seed = 1,
-                      const CoreOptions& options = core_options("lone"))
-        : disk(seed), core(net, *disk.store, options, Rng(seed)) {
+                      const CoreOptions& options = core_options("lone"), store::Executor* executor = nullptr)
+        : disk(seed, executor), core(net, *disk.store, options, Rng(seed)) {
         core.start(seeds);
     }
     void pass(Duration span) {

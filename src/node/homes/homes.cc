@@ -118,7 +118,8 @@ void Homes::advance(const Digest& digest, Placing& placing) {
         placing.here_asked = true;
         become_home(digest, placing.size, std::nullopt, [this, digest](Status status) {
             const auto at = placings_.find(digest);
-            if (at == placings_.end()) return;
+            // A release has begun since the one who asked gave up: the copy here is none of those it counts.
+            if (at == placings_.end() || at->second.release) return;
             at->second.here = status.has_value();
             if (!status) {
                 log::error("home.not_kept", {{"digest", digest.brief()}, {"why", describe(status.error())}});
@@ -420,7 +421,7 @@ void Homes::on_found(const directory::Found& found) {
         at->second.here_asked = true;
         become_home(digest, at->second.size, std::nullopt, [this, digest](Status status) {
             const auto placing = placings_.find(digest);
-            if (placing == placings_.end()) return;
+            if (placing == placings_.end() || placing->second.release) return;  // as in advance()
             placing->second.here = status.has_value();
             placing->second.here_asked = status.has_value();
             if (status) {

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "tests/node/rig.h"
+#include "tests/support/holding_executor.h"
 #include "wire/node.h"
 
 using namespace fastreg;
@@ -16,7 +17,8 @@ namespace {
 
 /// A node that keeps one blob for the mesh. The owners of the directory say that peer 3 is a home of it, too.
 struct Leaver : LoneNode {
-    explicit Leaver(Duration gc_grace = 24h) : LoneNode({}, 1, with_grace(gc_grace)) {
+    explicit Leaver(Duration gc_grace = 24h, store::Executor* executor = nullptr)
+        : LoneNode({}, 1, with_grace(gc_grace), executor) {
         const ByteView bytes = as_bytes("a layer");
         digest = digest_of(HashAlg::sha256, bytes);
         disk.store->put_small(digest, Bytes(bytes.begin(), bytes.end()), true, store::Durability::durable,
@@ -96,6 +98,32 @@ TEST_CASE("a node lets go of a copy when as many others as wanted have said that
     CHECK(node.core.handoff().done());
     CHECK(node.core.handoff().progress().bytes == 7);
     CHECK(node.disk.store->homes().empty());
+}
+
+TEST_CASE("a node that becomes a home while it leaves does not count itself as a copy elsewhere") {
+    // A slow disk answered after the push had stopped waiting: the only copy was given up, and the node left.
+    fastreg::test::HoldingExecutor executor;
+    Leaver node(24h, &executor);
+    node.disk.store->set_home(node.digest, 7, false, [](const Status& status) { REQUIRE(status); });
+    meet(node.core, 2);
+    node.pass(100ms);
+    executor.hold();
+    node.core.homes().ensure(node.digest, 7, node.net.time + 1s, [](const Copies&) {});
+    node.pass(2s);
+    REQUIRE_FALSE(node.core.homes().placing(node.digest));
+    REQUIRE(node.core.hand_off());
+    node.pass(1s);
+    REQUIRE(node.core.homes().placing(node.digest));
+    executor.let_go();
+    node.pass(1s);
+    CHECK(node.is_home());
+    CHECK_FALSE(node.core.handoff().done());
+    node.says(peer(2), true);
+    node.pass(1s);
+    node.says(peer(2), true);  // that it is the only one, too
+    node.pass(1s);
+    CHECK_FALSE(node.is_home());
+    CHECK(node.core.handoff().done());
 }
 
 TEST_CASE("a node that leaves answers a touch for what it still keeps, and takes nothing on") {
