@@ -10,6 +10,7 @@ namespace {
 
 constexpr std::size_t kPageBytes = 48 * 1024;  // leaves room for 4,096 shard numbers
 constexpr std::size_t kHomesMax = wire::kPageHoldersMax / 2;
+constexpr std::size_t kWholeSure = 16;        // one part of so many of a full sample
 constexpr std::size_t kDisplaceLooks = 4096;  // digests looked at for the homes of one message: under a millisecond
 constexpr std::size_t kRoomAgain = 16;        // who was refused is asked for when one part of so many is free
 
@@ -85,11 +86,15 @@ bool Ledger::add(Instant now, ShardId shard, Blob& blob, Ref ref) {
     } else if (others >= std::min(options_.holders_max, kHomesMax)) {
         // A random sample of all that came (Vitter's reservoir): early holders are no better.
         blob.seen = std::max<std::uint64_t>(blob.seen, others) + 1;
-        const auto place = rng_.below(blob.seen);
-        if (place >= others) return false;
+        // But the first whole copies are sure of a place: a mirrored blob has no homes.
+        const auto caches = static_cast<std::size_t>(std::ranges::count(blob.refs, HolderKind::cache, &Ref::kind));
+        const bool few_whole = caches <= others / kWholeSure;
+        const std::size_t open = few_whole ? others - caches : others;
+        const auto place = rng_.below(few_whole && ref.kind == HolderKind::cache && open > 0 ? open : blob.seen);
+        if (place >= open) return false;
         std::size_t skip = static_cast<std::size_t>(place);
         for (auto& known : blob.refs) {
-            if (is_home(known) || skip-- > 0) continue;
+            if (is_home(known) || (few_whole && known.kind == HolderKind::cache) || skip-- > 0) continue;
             known = ref;
             return true;
         }

@@ -339,6 +339,20 @@ TEST_CASE("an owner keeps 512 caches of a digest, all homes, and a fair sample")
     CHECK(ledger.sum(node_id(2047), shard_of(blob(1))).count == 1);
 }
 
+TEST_CASE("thousands that download a blob do not push its few whole copies out of the sample") {
+    // Of a mirrored one, which has no homes: the mesh then went to the registry for what it had.
+    const Options options;
+    Ledger ledger(options, Rng(1));
+    for (std::uint64_t n = 0; n < 5000; ++n) {
+        ledger.open(node_id(n), 1);
+        const HolderKind kind = n % 500 == 0 ? HolderKind::cache : HolderKind::partial;
+        (void)ledger.apply({}, node_id(n), {blob(1), 10, HolderKind::none, kind});
+    }
+    const auto holders = ledger.find({}, blob(1)).holders;
+    CHECK(holders.size() == 512);
+    CHECK(std::ranges::count(holders, HolderKind::cache, &Holder::kind) == 10);
+}
+
 TEST_CASE("an owner's memory has an end, and the dead are swept out of it") {
     Options options;
     options.entries_max = 1000;
