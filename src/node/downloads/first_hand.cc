@@ -270,7 +270,11 @@ void FirstHand::over(const Digest& digest, bool complete) {
     if (const double speed = pull->speed(); speed > 0) speeds_.put(pull->site(), speed);
     // One that came whole keeps its lease to the end: who asks before the directory knows is sent here.
     if (pull->granted && !complete) pull->give_back_lease();
-    if (pull->terms.holds && complete) pull->renew_for_the_last_time();
+    if (pull->terms.holds && complete) {
+        // A renewal that is granted after this would find no pull, and the lease be given back.
+        std::erase_if(asked_, [&](const auto& asked) { return asked.second == digest; });
+        pull->renew_for_the_last_time();
+    }
     pull->stop();
     ended_.push_back(std::move(pull));
     Pull* next = nullptr;  // who has waited longest, and was not woken already

@@ -64,6 +64,34 @@ TEST_CASE_FIXTURE(LeaseStory, "a fetcher tells the owners how far it has come, a
     CHECK(renewals(false).back().stalled);
 }
 
+TEST_CASE_FIXTURE(LeaseStory, "a fetch that went well keeps its lease, though a renewal is answered after its end") {
+    // It gave it back, and who asked before the directory knew of the whole copy went to the registry.
+    want(digest, blob.size());
+    for (unsigned n = 1; n <= 8; ++n) meet(core, n);
+    const auto is_ask = [](const auto& sent) {
+        const auto message = wire::decode_directory(sent.second);
+        return message && std::holds_alternative<wire::LeaseAsk>(*message);
+    };
+    net.sent.clear();
+    for (int step = 0; step < 100 && std::ranges::none_of(net.sent, is_ask); ++step) pass(10ms);
+    REQUIRE(asked().back().holds);
+    const auto before = std::exchange(net.sent, {});
+    origin.send(blob);
+    REQUIRE(ended);
+    for (const auto& [to, frame] : before) {
+        const auto message = wire::decode_directory(frame);
+        const auto* ask = message ? std::get_if<wire::LeaseAsk>(&*message) : nullptr;
+        if (ask == nullptr) continue;
+        const wire::LeaseReply granted{.request = ask->request, .subject = digest, .holder = core.gossip().self().id};
+        core.on_frame(to, wire::Purpose::directory, wire::encode(granted));
+    }
+    for (const auto& [to, frame] : net.sent) {
+        const auto message = wire::decode_directory(frame);
+        const auto* ask = message ? std::get_if<wire::LeaseAsk>(&*message) : nullptr;
+        CHECK_FALSE((ask != nullptr && ask->done));
+    }
+}
+
 TEST_CASE_FIXTURE(LeaseStory, "a fetcher that waits for a first byte is not stalled") {
     // Behind a registry that takes long for it two nodes would take the lease from each other for ever.
     want(digest, blob.size());
