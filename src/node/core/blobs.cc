@@ -114,13 +114,17 @@ void Core::act(transfer::Action& action) {
     }
 }
 
-void Core::on_pushed(const Digest& digest, std::uint64_t size, std::string client) {
-    parts_.note(digest, {.what = Happened::pushed, .bytes = size, .text = std::move(client)});
+void Core::came_whole(const Digest& digest, std::uint64_t size) {
     const auto info = parts_.store.find(digest);  // who pushes it next asks for its homes, maybe at another node
     const auto kind = info && info->home ? directory::HolderKind::home : directory::HolderKind::cache;
     parts_.directory.on_have(parts_.now(), digest, size, kind, parts_.directory_out);
     parts_.transfer.on_complete_blob(parts_.now(), digest, size, parts_.transfer_out);
     downloads_.came_whole(digest);
+}
+
+void Core::on_pushed(const Digest& digest, std::uint64_t size, std::string client) {
+    parts_.note(digest, {.what = Happened::pushed, .bytes = size, .text = std::move(client)});
+    came_whole(digest, size);
     // Copying starts now; the manifest's push waits for the end of it.
     homes_.ensure(digest, size, parts_.now() + 600s, [](const Copies&) {});
     drain();
@@ -154,9 +158,7 @@ void Core::give_back_lease(const Digest& subject, directory::Word word, const di
 
 void Core::on_mirrored(const Digest& digest, std::uint64_t size) {
     parts_.note(digest, {.what = Happened::mirrored, .bytes = size});
-    parts_.directory.on_have(parts_.now(), digest, size, directory::HolderKind::cache, parts_.directory_out);
-    parts_.transfer.on_complete_blob(parts_.now(), digest, size, parts_.transfer_out);
-    downloads_.came_whole(digest);
+    came_whole(digest, size);
     drain();
 }
 

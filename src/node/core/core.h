@@ -185,6 +185,8 @@ class Core final : private transfer::LocalBlobs {
     void ask_for_manifest(const repo::Severed& severed, std::function<void(Result<bool> there)> then);
 
     // core/blobs.cc
+    /// In another way than by a download.
+    void came_whole(const Digest& digest, std::uint64_t size);
     void act(directory::Action& action);
     void act(transfer::Action& action);
     void note_holders(const directory::Found& found);

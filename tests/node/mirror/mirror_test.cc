@@ -255,3 +255,20 @@ TEST_CASE("a tag is not moved back by a look-up whose manifest was long in comin
     });
     CHECK(named == moved);
 }
+
+TEST_CASE("a home of a manifest is one still when it has mirrored the same bytes") {
+    // It told the directory that it was a cache, until its next start.
+    LoneNode node;
+    const Digest digest = digest_of(HashAlg::sha256, as_bytes(kImageText));
+    const ByteView bytes = as_bytes(kImageText);
+    node.disk.store->put_small(digest, Bytes(bytes.begin(), bytes.end()), true, store::Durability::home,
+                               [](const Status&) {});
+    node.core.on_pushed(digest, bytes.size());
+    node.pass(1s);
+    REQUIRE(node.disk.store->find(digest)->home);
+    node.core.on_mirrored(digest, bytes.size());
+    node.pass(1s);
+    const auto holders = node.core.directory().named(node.net.time, digest);
+    REQUIRE(holders.size() == 1);
+    CHECK(holders[0].kind == directory::HolderKind::home);
+}
