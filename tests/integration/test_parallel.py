@@ -2,11 +2,12 @@
 no ranges, refuse a second connection or break off."""
 import os
 import re
+import socket
 import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from harness import check, digest_of, equal, run_cases  # noqa: E402
+from harness import check, digest_of, equal, run_cases, until  # noqa: E402
 from upstream import at_once, mirrored  # noqa: E402
 
 SIZE = 80_000_000  # five stretches
@@ -55,6 +56,26 @@ def test_a_registry_without_ranges():
         upstream.no_ranges = True
         equal(fetched(mesh, upstream), [], "parts")
         equal((len(upstream.parts), upstream.bytes), (1, SIZE), "answers, and bytes that came")
+
+
+def test_a_registry_that_says_200_of_a_part():
+    """It was taken for the whole blob, and so many bytes were skipped as lay before the part."""
+    with mirrored(1) as (mesh, upstream):
+        upstream.parts_as_200, upstream.cut_after = True, 5_000_000
+        equal(len(fetched(mesh, upstream)), 1, "parts, after the connection that broke")
+
+
+def test_a_registry_that_sends_another_part():
+    """All of it was read and thrown away, past every limit, at each try."""
+    with mirrored(1) as (mesh, upstream):
+        layer = os.urandom(SIZE)
+        upstream.push_manifest("library/app", "v1", [layer])
+        equal(mesh[1].get("/v2/library/app/manifests/v1").status, 200, "the manifest")
+        upstream.other_parts, upstream.cut_after = True, 1_000_000
+        with socket.create_connection(mesh[1].address()) as client:
+            client.sendall(f"GET /v2/library/app/blobs/{digest_of(layer)} HTTP/1.1\r\nHost: node\r\n\r\n".encode())
+            until(lambda: len(upstream.parts) >= 3, "a second try after the connection that broke")
+        check(upstream.bytes < SIZE / 2, f"{upstream.bytes} bytes were taken")
 
 
 def test_a_registry_that_refuses_a_second_connection():

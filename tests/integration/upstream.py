@@ -91,8 +91,10 @@ class Gate(http.server.BaseHTTPRequestHandler):
             with owner.lock:
                 owner.parts.append(answer.getheader("Content-Range"))
         length = int(answer.getheader("Content-Length") or 0)
-        self.send_response_only(answer.status)
+        self.send_response_only(200 if owner.parts_as_200 and answer.status == 206 else answer.status)
         for name, value in answer.getheaders():
+            if owner.other_parts and name.lower() == "content-range":
+                value = value.replace("bytes ", "bytes 1")
             if owner.says and name.lower() == "content-type" and "/manifests/" in self.path:
                 value = owner.says
             unsaid = owner.says_no_size and self.command == "HEAD" and "/blobs/" in self.path
@@ -199,6 +201,8 @@ class Upstream(Node):
         self.open, self.most_open = 0, 0  # bodies of blobs that are being sent
         self.takes, self.refused = 1000, 0  # so many of them; how many more were asked for
         self.no_ranges = False  # sends the whole blob, whatever part is asked for
+        self.parts_as_200 = False  # sends the part, with its Content-Range
+        self.other_parts = False  # says that it is another
         self.parts = []  # the Content-Range of each answer with a blob
         self.holds_back = lambda path: False  # for so long a request is not answered
         self.goes_on = lambda: True  # until then no body is sent behind its beginning

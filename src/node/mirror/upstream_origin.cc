@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <utility>
 
 #include "base/hash.h"
 #include "base/log.h"
@@ -86,22 +87,29 @@ class UpstreamOrigin::Body final : public Origin::Fetch, private upstream::HttpR
     void on_head(int status, const http::Headers& headers) override {
         judged_ = judge(status, what_);
         rest_ = rest_of(status, headers, offset_ == 0 ? kRestUnsaid : 0);  // later on a burst: tried again soon
-        if (!judged_ || (offset_ == 0 && stretch_ == nullptr)) return;
-        if (status == 200) {
+        if (!judged_) return;
+        // Some say 200 of a part, too.
+        const std::string_view range = headers.get("Content-Range");
+        if (range.empty() && offset_ == 0 && stretch_ == nullptr) return;
+        if (status == 200 && (range.empty() || range.starts_with("bytes 0-"))) {
             skip_ = offset_;  // it knows no ranges
             if (stretch_ != nullptr) stretch_->on_whole_blob();  // which may end this
-        } else if (!headers.get("Content-Range").starts_with("bytes " + std::to_string(offset_) + "-")) {
+        } else if (!range.starts_with("bytes " + std::to_string(offset_) + "-")) {
             judged_ = fail(Errc::protocol, "upstream sent another range of " + what_ + " than was asked for");
         }
     }
     bool on_body(ByteView bytes) override {
-        if (!judged_) return true;
+        if (!judged_) {  // an error's text is read to its end; another range would come past all limits
+            if ((unwanted_ += bytes.size()) > kErrorBytesMax) on_end({});  // which may end this
+            return true;
+        }
         const std::uint64_t past = std::min<std::uint64_t>(skip_, bytes.size());
         skip_ -= past;
         bytes = bytes.subspan(past);
         return bytes.empty() ? receiver_.on_skipped(past) : receiver_.on_bytes(bytes);  // which may end this
     }
     void on_end(Status status) override {
+        if (std::exchange(ended_, true)) return;
         receiver_.on_end(status && !judged_ ? judged_ : std::move(status), rest_);
     }
 
@@ -113,6 +121,8 @@ class UpstreamOrigin::Body final : public Origin::Fetch, private upstream::HttpR
     Status judged_;
     Duration rest_{};
     std::uint64_t skip_ = 0;
+    std::uint64_t unwanted_ = 0;
+    bool ended_ = false;
 };
 
 /// Brings stretches of one blob.
