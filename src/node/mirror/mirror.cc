@@ -21,7 +21,10 @@ constexpr std::size_t kLinksReadMax = 128;  // at a time; few manifests have mor
 constexpr std::uint64_t kRenewAfterMs = 10ULL * 24 * 3600 * 1000;  // of the 30 days that rows live
 
 /// Of the answer to a Query::tag().
-std::uint64_t stamp_of_tag(const std::vector<repo::Row>& rows) { return rows.empty() ? 0 : rows.back().hlc; }
+std::optional<Digest> named_by_tag(const std::vector<repo::Row>& rows) {
+    const auto value = rows.empty() ? fail(Errc::not_found, "") : repo::TagValue::decode(rows.back().value);
+    return value ? std::optional(value->manifest) : std::nullopt;
+}
 
 /// What stands in front of a site's repositories in rows.
 std::string rows_in(const MirrorSite& site) {
@@ -233,10 +236,11 @@ void Mirror::check_tag(const std::string& repository, const std::string& tag, co
                 rows->size() == 2 ? repo::TagValue::decode(rows->back().value) : fail(Errc::not_found, "");
             if (value && value->manifest == digest) return answer(key, {}, lives);
             // While its manifest comes, another node may hear that it has moved again: then upstream is asked anew.
-            const Done unless_moved = [=, this, before = stamp_of_tag(*rows)](const Status& here) {
+            const Done unless_moved = [=, this, before = named_by_tag(*rows)](const Status& here) {
                 if (!here) return name_it(here);
                 core_.read_rows(repository, rows_of_tag, [=, this](const Rows& again, bool) {
-                    again && stamp_of_tag(*again) != before ? check_tag(repository, tag, key, lives) : name_it({});
+                    const auto now = again ? named_by_tag(*again) : before;
+                    now == before || now == digest ? name_it({}) : check_tag(repository, tag, key, lives);
                 });
             };
             // It moved, perhaps to what is here under another name.

@@ -229,9 +229,10 @@ TEST_CASE("a tag is not moved back by a look-up whose manifest was long in comin
                 done(std::move(found));
             });
             fetched += reference != "v1";
+            heads += head;
         }
         std::string tag_is = "old", named;
-        int fetched = 0;
+        int fetched = 0, heads = 0;
     } origin;
     LoneNode node;
     Mirror mirror(node.core, {{"quay.io", &origin}}, {.first_is_default = true});
@@ -244,8 +245,9 @@ TEST_CASE("a tag is not moved back by a look-up whose manifest was long in comin
     for (int i = 0; i < 100 && origin.fetched == 0; ++i) step();
     REQUIRE(origin.fetched == 1);
 
-    origin.tag_is = "new";
-    const Digest moved = digest_of(HashAlg::sha256, as_bytes(std::string(kImageText) + "new\"}}"));
+    SUBCASE("it has moved") { origin.tag_is = "new"; }
+    SUBCASE("the other node has only heard the same") {}
+    const Digest moved = digest_of(HashAlg::sha256, as_bytes(std::string(kImageText) + origin.tag_is + "\"}}"));
     node.core.write_rows("quay.io/app", {{repo::tag_key("v1"), repo::TagValue{moved}.encode()}}, [](const Status&) {});
     for (int i = 0; i < 100 && !there; ++i) step();
     REQUIRE(there);
@@ -254,6 +256,7 @@ TEST_CASE("a tag is not moved back by a look-up whose manifest was long in comin
         named = repo::TagValue::decode(rows->at(0).value)->manifest;
     });
     CHECK(named == moved);
+    CHECK(origin.heads == (origin.tag_is == "new" ? 2 : 1));
 }
 
 TEST_CASE("a home of a manifest is one still when it has mirrored the same bytes") {
