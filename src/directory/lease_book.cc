@@ -19,6 +19,10 @@ wire::LeaseScope reach_of(wire::Told told, wire::LeaseScope scope) {
     return scope;
 }
 
+void erase_over(Instant now, auto& entries) {
+    std::erase_if(entries, [now](const auto& entry) { return entry.second.until <= now; });
+}
+
 }  // namespace
 
 const LeaseBook::Lease* LeaseBook::live(Instant now, const Shelf& shelf, const Digest& subject) {
@@ -70,7 +74,9 @@ LeaseBook::Verdict LeaseBook::grant(Instant now, Shelf& shelf, const NodeId& ask
     if ((!its_own && !from_another_owner) || terms.fence == 0) terms.fence = next_fence(terms.fence);
     // Without progress it runs out, and is the stalled one's only until somebody else asks.
     const Instant until = its_own && terms.stalled ? before.until : now + lifetime(terms);
-    if (at != shelf.end() || has_room(now)) shelf[subject] = {asker, until, terms, its_own || terms.holds, now};
+    if (at != shelf.end() || has_room_for_lease(now)) {
+        shelf[subject] = {asker, until, terms, its_own || terms.holds, now};
+    }
     return {asker, terms.fence};
 }
 
@@ -79,13 +85,17 @@ Duration LeaseBook::lifetime(const Terms& terms) const {
     return options_.lease_lifetime + (terms.holds ? Duration{} : 2 * time_in_line_);
 }
 
-bool LeaseBook::has_room(Instant now) {
-    if (size() < options_.leases_max) return true;
-    const auto is_over = [&](const auto& entry) { return entry.second.until <= now; };
-    std::erase_if(in_order_, is_over);
-    std::erase_if(ranges_, is_over);
-    std::erase_if(words_, is_over);
-    return size() < options_.leases_max;
+bool LeaseBook::has_room_for_lease(Instant now) {
+    const auto has_room = [this] { return in_order_.size() + ranges_.size() < options_.leases_max; };
+    if (has_room()) return true;
+    erase_over(now, in_order_);
+    erase_over(now, ranges_);
+    return has_room();
+}
+
+bool LeaseBook::has_room_for_word(Instant now) {
+    if (words_.size() >= options_.words_max) erase_over(now, words_);
+    return words_.size() < options_.words_max;
 }
 
 void LeaseBook::give_back(Instant now, const NodeId& from, const Digest& subject, const Terms& terms, Word word) {
@@ -98,7 +108,7 @@ void LeaseBook::give_back(Instant now, const NodeId& from, const Digest& subject
         const bool answered = told && !lease.terms.holds && reach_of(word.told, lease.terms.scope) == key.second;
         if (named || answered) lease = {{}, now, lease.terms};
     }
-    if (told && (words_.contains(key) || has_room(now))) {
+    if (told && (words_.contains(key) || has_room_for_word(now))) {
         words_[key] = {word.told, now + std::min(word.lives, most_of(word.told))};
     }
 }

@@ -56,7 +56,9 @@ class LeaseBook {
     [[nodiscard]] bool hangs(Instant now, const Lease& lease, const Terms& terms) const;
     [[nodiscard]] std::optional<Word> word_for(Instant now, const Digest& subject, wire::LeaseScope scope) const;
     [[nodiscard]] Verdict grant(Instant now, Shelf& shelf, const NodeId& asker, const Digest& subject, Terms terms);
-    [[nodiscard]] bool has_room(Instant now);
+    [[nodiscard]] bool has_room_for_lease(Instant now);
+    /// Words live up to an hour, so they have a limit of their own: no flood of them takes the room of leases.
+    [[nodiscard]] bool has_room_for_word(Instant now);
     [[nodiscard]] Duration lifetime(const Terms& terms) const;
 
     const Options& options_;

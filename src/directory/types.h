@@ -46,7 +46,8 @@ struct Options {
     Duration lease_after_link = 2s;       // to the one that has it broke: who lives asks again by then
     Duration renewed_after_link = 700ms;  // the same of one that was renewed, as fetchers do every 300 ms
     Duration renewal_overdue = 1500ms;    // then a lease is free for one to whom its holder is silent, too
-    std::size_t leases_max = 65'536;      // kept by an owner
+    std::size_t leases_max = 32'768;      // kept by an owner
+    std::size_t words_max = 32'768;       // the same of what registries said
     Duration share_lifetime = 2s;         // of a part of a rate that is not asked for again
 };
 

@@ -196,7 +196,8 @@ TEST_CASE("beside the fetch in order there is one lease over a range, of chunks 
 
 TEST_CASE("a book of leases does not grow beyond its limit, and makes room of what is over") {
     Owner owner;
-    owner.options.leases_max = 10;
+    owner.options.leases_max = 6;
+    owner.options.words_max = 4;
     for (std::uint64_t n = 0; n < 30; ++n) {
         CHECK(owner.book.judge(owner.now, node_id(1), blob(n), {}).holder == node_id(1));
         owner.book.give_back(owner.now, node_id(2), blob(n), {.scope = {n + 1, 1}}, {wire::Told::missing, 3s});
@@ -205,4 +206,15 @@ TEST_CASE("a book of leases does not grow beyond its limit, and makes room of wh
     owner.pass(10s);
     CHECK(owner.book.judge(owner.now, node_id(1), blob(99), {}).holder == node_id(1));
     CHECK(owner.book.judge(owner.now, node_id(2), blob(99), {}).holder == node_id(1));
+}
+
+TEST_CASE("a flood of words that live long takes no room from leases") {
+    // Or each of a crowd would be granted the blob, and fetch it from the registry.
+    Owner owner;
+    owner.options.leases_max = owner.options.words_max = 10;
+    for (std::uint64_t n = 2; n < 30; ++n) {
+        owner.book.give_back(owner.now, node_id(9), blob(n), {}, {wire::Told::not_now, 1h});
+    }
+    CHECK(owner.grants(1));
+    CHECK_FALSE(owner.grants(2));
 }
