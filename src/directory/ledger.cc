@@ -172,7 +172,10 @@ bool Ledger::apply(Instant now, const NodeId& node, const wire::Announce::Entry&
     ++sum.count;
     auto& table = (*shards_)[shard];
     Blob& blob = table[entry.digest];
-    if (!blob.size || entry.now == HolderKind::home) blob.size = entry.size;
+    // A download only claims its size; a whole copy was hashed.
+    const auto is_whole = [](HolderKind kind) { return kind != HolderKind::partial; };
+    const bool first_whole = is_whole(entry.now) && std::ranges::none_of(blob.refs, is_whole, &Ref::kind);
+    if (!blob.size || entry.now == HolderKind::home || first_whole) blob.size = entry.size;
     const bool kept = add(now, shard, blob, {index, 0, entry.now});
     if (!kept && entry.now == HolderKind::home && refs_ >= options_.entries_max) slots_[index].refused.insert(shard);
     if (blob.refs.empty()) table.erase(entry.digest);

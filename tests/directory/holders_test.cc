@@ -660,3 +660,18 @@ TEST_CASE("a comparison and what followed it come a second time, behind later wo
     net.run_for(5s);
     CHECK(net.at(1).core->named(net.now, blob(3)).size() == 1);
 }
+
+TEST_CASE("the size of a whole copy replaces the one that a download has claimed") {
+    // A mirrored blob has no homes, and a registry's HEAD may be wrong.
+    const Options options;
+    Ledger ledger(options, Rng(1));
+    const auto size_after = [&](std::uint64_t n, HolderKind kind, std::uint64_t size) {
+        ledger.open(node_id(n), 1);
+        ledger.apply({}, node_id(n), {blob(1), size, HolderKind::none, kind});
+        return ledger.find({}, blob(1)).size;
+    };
+    CHECK(size_after(1, HolderKind::partial, 99) == 99);
+    CHECK(size_after(2, HolderKind::cache, 10) == 10);
+    CHECK(size_after(3, HolderKind::partial, 98) == 10);
+    CHECK(size_after(4, HolderKind::cache, 97) == 10);
+}
