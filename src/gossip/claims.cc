@@ -140,6 +140,7 @@ void Gossip::Core::believe(Instant now, const wire::Claim& claim, Source source,
     const bool same_life = member.state == before.state && member.boot_epoch == before.boot_epoch;
     member.state_since = same_life ? table_.since(before.id) : now;
     store(now, member);
+    if (member.boot_epoch > before.boot_epoch) prober_.call_off(member.id);
     if (member.state == MemberState::suspect) {
         suspicions_.start(now, member.id, claim.from, table_.live());
     } else {

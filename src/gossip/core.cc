@@ -174,7 +174,7 @@ void Gossip::Core::on_deadline(Instant now, Outbox& out) {
     if (now - due > options_.slept_after) {
         // Stopped, starved or suspended: the answers may be waiting unread, so nobody is to blame.
         prober_.postpone(now - due);
-        suspicions_.postpone(now - due);
+        suspicions_.postpone(now, now - due);
         health_.add(1);
     }
     probes_overdue(now, out);

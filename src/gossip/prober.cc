@@ -55,6 +55,10 @@ bool Prober::probing(NodeId target) const {
                        [&](const auto& item) { return item.second.target == target; });
 }
 
+void Prober::call_off(NodeId target) {
+    std::erase_if(probes, [&](const auto& item) { return item.second.target == target; });
+}
+
 Instant Prober::next_deadline() const {
     Instant next = Instant::never();
     for (const auto& [sequence, probe] : probes) next = std::min(next, probe.deadline);

@@ -64,6 +64,8 @@ class Prober {
 
     [[nodiscard]] RequestId next_sequence() { return ++sequence_; }
     [[nodiscard]] bool probing(NodeId target) const;
+    /// It has started anew: that its old life does not answer says nothing of this one.
+    void call_off(NodeId target);
     [[nodiscard]] Instant next_deadline() const;
     /// This node slept: answers may be waiting unread.
     void postpone(Duration slept);

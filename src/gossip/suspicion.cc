@@ -92,11 +92,12 @@ Instant Suspicions::next_retelling() const {
     return retellings_.empty() ? Instant::never() : retellings_.begin()->first;
 }
 
-void Suspicions::postpone(Duration slept) {
+void Suspicions::postpone(Instant now, Duration slept) {
     order_.clear();
     for (auto& [subject, clock] : clocks_) {
-        clock.begin = clock.begin + slept;
-        clock.end = clock.end + slept;
+        const Duration missed = std::min(slept, now - clock.begin);
+        clock.begin = clock.begin + missed;
+        clock.end = clock.end + missed;
         order_.emplace(clock.end, subject);
     }
 }

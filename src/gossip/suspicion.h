@@ -36,8 +36,8 @@ class Suspicions {
     [[nodiscard]] std::vector<Standing> to_retell(Instant now);
     [[nodiscard]] Instant next_retelling() const;
 
-    /// This node slept: nobody is to blame for that time.
-    void postpone(Duration slept);
+    /// This node slept: nobody is to blame for that time. One that was heard of on waking has missed none of it.
+    void postpone(Instant now, Duration slept);
     [[nodiscard]] bool has(NodeId subject) const { return clocks_.contains(subject); }
     [[nodiscard]] std::size_t size() const { return clocks_.size(); }
 

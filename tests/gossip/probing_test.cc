@@ -314,3 +314,32 @@ TEST_CASE("deadlines that are early or come twice do nothing") {
     CHECK(bench.out.empty());
     CHECK(bench.core.next_deadline() == next);
 }
+
+TEST_CASE("a suspicion that is heard of on waking is not put off by the sleep before it") {
+    // After a pause of an hour the dead member stayed an owner on this node for another hour.
+    Bench bench;
+    for (std::size_t n = 1; n <= 6; ++n) bench.meet(n);
+    bench.now = bench.now + 300s;
+    bench.told(1, claim(5, 1, MemberState::suspect));
+    bench.core.on_deadline(bench.now, bench.out);
+    bench.pass(60s);
+    CHECK(bench.state(5) == MemberState::dead);
+}
+
+TEST_CASE("a probe that a member's old life did not answer is no reason to suspect its new one") {
+    Bench bench;
+    for (std::size_t n = 1; n <= 6; ++n) bench.meet(n);
+    while (bench.sent<wire::PingRequest>().empty()) bench.pass(10ms);
+    const NodeId target = bench.sent<wire::PingRequest>().front().second.target;
+    std::size_t n = 1;
+    while (id_of(n) != target) ++n;
+    wire::Claim anew = record(n);
+    ++anew.subject.boot_epoch;
+    bench.clear();
+    bench.told(n, anew);
+    for (int step = 0; step < 500; ++step) {
+        bench.pass(10ms);
+        REQUIRE(bench.state(n) == MemberState::alive);
+        answer(bench, {1, 2, 3, 4, 5, 6});
+    }
+}
