@@ -76,7 +76,10 @@ void Core::on_deadline() {
     FirstHand& outside = downloads_.first_hand();
     outside_first_ = !outside_first_;
     if (outside_first_ && outside.next_deadline() <= now) outside.on_deadline(now);
-    if (parts_.gossip.next_deadline() <= now) parts_.gossip.on_deadline(now, parts_.gossip_out);
+    if (parts_.gossip.next_deadline() <= now) {
+        parts_.gossip.on_deadline(now, parts_.gossip_out);
+        drain();  // or an owner whose grace ends now is dropped, and taken in again at the news of its death
+    }
     if (parts_.directory.next_deadline() <= now) parts_.directory.on_deadline(now, parts_.directory_out);
     if (parts_.repo.next_deadline() <= now) {
         parts_.repo.on_deadline(now, parts_.net.wall_ms(), parts_.repo_out);
