@@ -44,11 +44,11 @@ class Papers:
         return context
 
 
-def htpasswd(path, **users):
+def htpasswd(path, cost=5, **users):
     """As htpasswd -B writes it; a low cost, since many tests log in."""
     with open(path, "w") as f:
         for name, password in users.items():
-            f.write(f"{name}:{crypt.crypt(password, '$2y$05$' + 'abcdefghijklmnopqrstuu')}\n")
+            f.write(f"{name}:{crypt.crypt(password, f'$2y${cost:02}$abcdefghijklmnopqrstuu')}\n")
     return path
 
 

@@ -17,7 +17,7 @@ from upstream import Upstream  # noqa: E402
 
 
 @contextlib.contextmanager
-def guarded(count, words="", tls=False, **users):
+def guarded(count, words="", tls=False, cost=5, **users):
     """(nodes with this configuration, their authority); `users`: names and passwords."""
     with Mesh(0) as mesh:
         papers = Papers(os.path.join(mesh.root, "papers"))
@@ -26,7 +26,7 @@ def guarded(count, words="", tls=False, **users):
             cert, key = papers.sign("node")
             words = f'[http]\ntls-cert = "{cert}"\ntls-key = "{key}"\n{words}'
         if users:
-            words += f'\n[auth]\nhtpasswd = "{htpasswd(papers.at("users"), **users)}"\n'
+            words += f'\n[auth]\nhtpasswd = "{htpasswd(papers.at("users"), cost, **users)}"\n'
         with open(config, "w") as f:
             f.write(words)
         mesh.flags = ("--config", config)
@@ -259,6 +259,37 @@ def test_guessing_is_slow():
             field = basic("alice", "another guess")["Authorization"]
             elsewhere.sendall(f"GET /v2/ HTTP/1.1\r\nHost: a\r\nAuthorization: {field}\r\n\r\n".encode())
             check(elsewhere.recv(100).startswith(b"HTTP/1.1 401"), "another address has its own ten")
+
+
+def status_from(node, host, headers):
+    """Of GET /v2/ from that address of this machine."""
+    with socket.create_connection(node.address(), 30, (host, 0)) as client:
+        fields = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
+        client.sendall(f"GET /v2/ HTTP/1.1\r\nHost: a\r\n{fields}\r\n".encode())
+        return int(client.recv(100).split()[1])
+
+
+def test_who_has_to_wait_cannot_go_on_guessing():
+    """A password that somebody had used lately was taken all the same: 429 or 200 told a guess, without bcrypt."""
+    with guarded(1, alice="sesame") as (mesh, _):
+        def tried(host, password):
+            return status_from(mesh[1], host, basic("alice", password))
+        equal(tried("127.0.0.1", "sesame"), 200, "alice logs in")
+        for host, guesses in (("127.0.0.2", 10), ("127.0.0.1", 110)):
+            equal({tried(host, f"{host} {i}") for i in range(guesses)} - {429}, {401}, "guesses")
+            equal(tried(host, "sesame"), 429, f"the right one after {guesses} from {host}")
+        equal(tried("127.0.0.3", "sesame"), 200, "alice, from where nobody has guessed")
+
+
+def test_one_client_of_a_proxy_does_not_keep_others_from_logging_in():
+    """With another name each time it had all the passwords that may wait for their look."""
+    with guarded(1, cost=11, alice="sesame") as (mesh, _):
+        def tried(user, address):
+            return status_from(mesh[1], "127.0.0.1", {**basic(user, "sesame"), "X-Forwarded-For": address})
+        with concurrent.futures.ThreadPoolExecutor(80) as pool:
+            flood = [pool.submit(tried, f"nobody{i}", f"10.0.{i}.1, 192.0.2.1") for i in range(80)]
+            until(lambda: any(one.done() and one.result() == 503 for one in flood), "it has all that it may have")
+            equal(tried("alice", "192.0.2.2"), 200, "alice")
 
 
 def test_a_password_for_docker_hub():

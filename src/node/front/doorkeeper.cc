@@ -28,6 +28,7 @@ constexpr const char* kWrongPassword = "the name or the password is wrong";
 constexpr Duration kKnownFor = 300s;
 constexpr std::size_t kStrangersMax = 4'096;    // clients that were wrong
 constexpr unsigned kWrongMax = 10;              // in kWrongFor; then the client has to wait
+constexpr unsigned kGuessesMax = 100;           // more of them, for users who were let in from there
 constexpr Duration kWrongFor = 60s;
 
 /// Who somebody proved to be.
@@ -132,7 +133,9 @@ struct Doorkeeper::State : std::enable_shared_from_this<State> {
                                                          "the way reads them")));
         }
         if (token != nullptr) return answered(judge_token(token->text));
-        look_at(std::get<access::Password>(std::move(*shown)), client, std::move(answered));
+        auto& password = std::get<access::Password>(*shown);
+        Whence whence = whence_of(request, client, password.user);
+        look_at(std::move(password), std::move(whence), std::move(answered));
     }
 
     /// A ticket without a name opens what is open to everybody: whoever reads it on the way has won nothing.
@@ -162,17 +165,46 @@ struct Doorkeeper::State : std::enable_shared_from_this<State> {
 
     // --- passwords ---
 
+    /// Whose limits a password counts for.
+    struct Whence {
+        std::string guesser;  // of wrong ones in a minute
+        std::string asker;    // of looks at once
+    };
     struct Look {
         access::Password password;
-        std::string from;
+        Whence whence;
         std::vector<Answered> waiting;
     };
     struct Wrong {
         unsigned times = 0;
         Instant since;
+        unsigned guesses = 0;  // see kGuessesMax
     };
 
-    void look_at(access::Password password, const Client& client, Answered answered) {
+    /// Behind a proxy the name tells guessers apart, since an address may be made up; and the address that the proxy
+    /// saw tells askers apart, since a name may.
+    [[nodiscard]] Whence whence_of(const http::Request& request, const Client& client, const std::string& user) const {
+        if (!is_proxied(client)) return {client.host, client.host};
+        const std::vector<std::string> hops = request.headers.list("X-Forwarded-For");
+        return {client.host + " " + user, client.host + " " + (hops.empty() ? user : hops.back())};
+    }
+
+    [[nodiscard]] static std::string visit_of(const Whence& whence, const std::string& user) {
+        return whence.guesser + '\0' + user;
+    }
+
+    /// Of a guesser that has to wait, even a password that is known to be right is refused: or it could go on guessing,
+    /// and without the time of bcrypt. But for a user who was let in from there, kGuessesMax times.
+    [[nodiscard]] bool is_held_up(Instant now, const Whence& whence, const std::string& user, bool right) {
+        const Wrong* had = strangers.find(whence.guesser);
+        if (had == nullptr || had->times < kWrongMax || now - had->since >= kWrongFor) return false;
+        const Instant* until = let_in.find(visit_of(whence, user));
+        if (until == nullptr || now >= *until || had->guesses >= kGuessesMax) return true;
+        if (!right) strangers.put(whence.guesser, Wrong{had->times, had->since, had->guesses + 1});
+        return !right;
+    }
+
+    void look_at(access::Password password, Whence whence, Answered answered) {
         if (rules->users.size() == 0) return answered(tl::unexpected(wrong("this registry has no passwords")));
         // What bcrypt does not look at makes no other password: each ending would be looked at anew, and pardon the
         // wrong ones from there.
@@ -180,26 +212,29 @@ struct Doorkeeper::State : std::enable_shared_from_this<State> {
         const Mac mac = hmac_sha256(salt, as_bytes(password.user + '\0' + password.secret));
         const std::string key(as_text(mac));
         const Instant now = monotonic_now();
-        if (const Instant* until = known.find(key); until != nullptr && now < *until) {
-            return answered(Caller{password.user, {}, true});
-        }
         // To say it again is no further guess: a client that keeps a wrong one would lock out its whole machine.
         if (const Instant* until = refused.find(key); until != nullptr && now < *until) {
             return answered(tl::unexpected(wrong(kWrongPassword)));
         }
-        const std::string from = client.host + (is_proxied(client) ? " " + password.user : std::string());
-        if (const Wrong* had = strangers.find(from);
-            had != nullptr && had->times >= kWrongMax && now - had->since < kWrongFor) {
+        const Instant* const known_until = known.find(key);
+        const bool right = known_until != nullptr && now < *known_until;
+        if (is_held_up(now, whence, password.user, right)) {
             return answered(tl::unexpected(late(r::ErrorCode::too_many_requests,
                                                 "too many wrong passwords from there; wait a minute", 60)));
         }
+        if (right) {
+            let_in.put(visit_of(whence, password.user), *known_until);
+            return answered(Caller{password.user, {}, true});
+        }
         const auto at = looks.find(key);
         if (at != looks.end()) return at->second.waiting.push_back(std::move(answered));
-        const auto of_them = std::ranges::count_if(looks, [&](const auto& one) { return one.second.from == from; });
+        const auto of_them = std::ranges::count_if(looks, [&](const auto& one) {
+            return one.second.whence.guesser == whence.guesser || one.second.whence.asker == whence.asker;
+        });
         if (looks.size() >= kLooksMax || of_them >= kWrongMax) {
             return answered(tl::unexpected(late(r::ErrorCode::unavailable, "too many clients log in at once", 1)));
         }
-        looks[key] = {std::move(password), from, {std::move(answered)}};
+        looks[key] = {std::move(password), std::move(whence), {std::move(answered)}};
         look(key);
     }
 
@@ -222,17 +257,19 @@ struct Doorkeeper::State : std::enable_shared_from_this<State> {
         if (at.empty()) return;
         const Look look = std::move(at.mapped());
         const std::string& user = look.password.user;
+        const std::string& guesser = look.whence.guesser;
         const Instant now = monotonic_now();
         if (right) {
             known.put(key, now + kKnownFor);
-            strangers.erase(look.from);
+            let_in.put(visit_of(look.whence, user), now + kKnownFor);
+            strangers.erase(guesser);
         } else {
             refused.put(key, now + kKnownFor);
-            const Wrong* had = strangers.find(look.from);
+            const Wrong* had = strangers.find(guesser);
             const bool fresh = had == nullptr || now - had->since >= kWrongFor;
-            strangers.put(look.from, fresh ? Wrong{1, now} : Wrong{had->times + 1, had->since});
+            strangers.put(guesser, fresh ? Wrong{1, now} : Wrong{had->times + 1, had->since, had->guesses});
             if (const auto unsaid = line.pass(now)) {
-                log::warn("auth.wrong_password", {{"user", user}, {"client", look.from}, {"repeats", *unsaid}});
+                log::warn("auth.wrong_password", {{"user", user}, {"client", guesser}, {"repeats", *unsaid}});
             }
         }
         for (const Answered& answered : look.waiting) {
@@ -283,6 +320,7 @@ struct Doorkeeper::State : std::enable_shared_from_this<State> {
     std::vector<Mac> keys;
     Mac salt{};  // so that what `known` holds is of no use elsewhere
     Recent<std::string, Instant> known{kKnownMax};
+    Recent<std::string, Instant> let_in{kKnownMax};  // by visit_of()
     Recent<std::string, Instant> refused{kKnownMax};
     Recent<std::string, Wrong> strangers{kStrangersMax};
     std::map<std::string, Look> looks;
@@ -303,6 +341,7 @@ void Doorkeeper::set(std::shared_ptr<const HouseRules> rules, std::vector<Mac> k
     state_->rules = std::move(rules);
     state_->keys = std::move(keys);
     state_->known.clear();
+    state_->let_in.clear();
     state_->refused.clear();
 }
 
