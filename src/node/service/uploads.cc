@@ -154,7 +154,7 @@ void Service::patch_upload(r::PatchUpload ask, const Asker& asker, OnAnswer answ
             const auto counted = uploads_.on_bytes(core_.now(), id, bytes);
             uploads_.end_write(core_.now(), id);
             if (!read) {
-                if (is_over(read.error())) drop_upload(id);
+                if (!counted || is_over(read.error())) drop_upload(id);
                 return say(then, body_refused(read.error()));
             }
             if (!counted) {

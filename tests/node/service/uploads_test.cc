@@ -29,6 +29,29 @@ TEST_CASE("an upload that stands still for an hour goes with its file") {
     CHECK(node.disk.store->totals().uploads == 0);
 }
 
+TEST_CASE("an upload whose PATCH is both too long and broken is over") {
+    // Its bytes stayed in the file and were not counted: that way a blob grew beyond all limits.
+    LoneNode node;
+    Service service(node.core, {});
+    Client client;
+    client.loopback = true;
+    std::optional<ServiceAnswer> answer;
+    const auto note = [&](ServiceAnswer said) { answer = std::move(said); };
+    registry::StartUpload start;
+    start.name.repository = "team/app";
+    service.handle(start, client, note);
+    node.pass(1s);
+    registry::PatchUpload patch;
+    patch.name = start.name;
+    patch.id = std::get<registry::Answer>(answer->what).head.headers.get("Docker-Upload-UUID");
+    patch.content_range = http::ByteRange{0, 0};
+    service.handle(patch, client, note);
+    node.pass(1s);
+    std::get<UploadBody>(answer->what).end(1000, fail(Errc::protocol, "a bad chunk"), [](const ServiceAnswer&) {});
+    node.pass(1s);
+    CHECK(node.disk.store->totals().uploads == 0);
+}
+
 TEST_CASE("an upload whose node is gone is unknown to the others, and the client begins again") {
     // 503 would have it repeat the request for as long as it has patience.
     LoneNode node;
