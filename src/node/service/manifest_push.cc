@@ -101,14 +101,19 @@ void ManifestPush::check_tags(std::function<void()> then) {
 }
 
 void ManifestPush::check_parts() {
-    std::map<std::string, r::Descriptor> parts;
-    for (const auto& blob : manifest_.blobs) parts.emplace(repo::blob_key(blob.digest), blob);
-    for (const auto& child : manifest_.manifests) parts.emplace(repo::manifest_key(child.digest), child);
-    if (parts.empty()) return mark();
-    open_ = parts.size();
-    for (const auto& [key, part] : parts) {
-        core_.read_rows(ask_.name.repository, repo::Query::one(key),
-                        [self = shared_from_this(), part](Result<std::vector<repo::Row>> rows, bool) {
+    for (const auto& blob : manifest_.blobs) unchecked_.emplace(repo::blob_key(blob.digest), blob);
+    for (const auto& child : manifest_.manifests) unchecked_.emplace(repo::manifest_key(child.digest), child);
+    check_more_parts();
+}
+
+/// A read may be answered inside the call.
+void ManifestPush::check_more_parts() {
+    if (std::exchange(checking_, true)) return;
+    while (!refused_ && !unchecked_.empty() && open_ < kReadsAtOnce) {
+        const auto next = unchecked_.extract(unchecked_.begin());
+        ++open_;
+        core_.read_rows(ask_.name.repository, repo::Query::one(next.key()),
+                        [self = shared_from_this(), part = next.mapped()](Result<std::vector<repo::Row>> rows, bool) {
                             if (!rows) {
                                 self->on_part_checked(refusal(rows.error(), r::ErrorCode::manifest_blob_unknown));
                             } else {
@@ -117,6 +122,10 @@ void ManifestPush::check_parts() {
                             }
                         });
     }
+    checking_ = false;
+    if (open_ != 0) return;
+    if (refused_) return say(answer_, std::move(*refused_));
+    mark();
 }
 
 void ManifestPush::note_link(const r::Descriptor& part, const repo::Row& row) {
@@ -126,9 +135,8 @@ void ManifestPush::note_link(const r::Descriptor& part, const repo::Row& row) {
 
 void ManifestPush::on_part_checked(std::optional<r::Answer> refused) {
     if (refused && !refused_) refused_ = std::move(refused);
-    if (--open_ != 0) return;
-    if (refused_) return say(answer_, std::move(*refused_));
-    mark();
+    --open_;
+    check_more_parts();
 }
 
 void ManifestPush::mark() {

@@ -39,6 +39,7 @@ class ManifestPush : public std::enable_shared_from_this<ManifestPush> {
     /// Goes on when no tag that this push names is immutable and stands at another manifest already.
     void check_tags(std::function<void()> then);
     void check_parts();
+    void check_more_parts();
     void note_link(const registry::Descriptor& part, const repo::Row& row);
     void on_part_checked(std::optional<registry::Answer> refused);
     void mark();
@@ -63,6 +64,10 @@ class ManifestPush : public std::enable_shared_from_this<ManifestPush> {
     Digest digest_;
     std::uint64_t size_ = 0;
 
+    /// A manifest may name ten thousand parts, and the node has one limit on reads for all clients.
+    static constexpr std::size_t kReadsAtOnce = 256;
+    std::map<std::string, registry::Descriptor> unchecked_;  // parts, by the key of their row
+    bool checking_ = false;                    // check_more_parts() is at work
     std::size_t open_ = 0;                     // parts, then copies, that are not through
     std::optional<registry::Answer> refused_;  // the first part that is wrong
     std::size_t copies_min_ = SIZE_MAX;        // of the blob with the fewest
