@@ -73,6 +73,30 @@ TEST_CASE("a neighbour that hangs up while it is dialled back is lost at once") 
     CHECK(node.wait([&] { return node.events.ups == 2; }));  // so the dial was still under way
 }
 
+TEST_CASE("when the link that carries messages breaks the neighbour is lost, though the other link holds") {
+    // Both went on as if nothing were, and each had holes in its map of the other's chunks.
+    Node node(1);
+    HandServer server(node.loop);
+    auto peer = std::make_unique<RawPeer>(node.loop, node.address);
+    REQUIRE(peer->greet(identity(2), wire::Purpose::data));
+    REQUIRE(node.wait([&] { return node.events.ups == 1; }));
+    node.transport->send(test::node(2), server.listener.address(), wire::Interest{some_digest()});
+    REQUIRE(node.wait([&] { return server.accepted.size() == 1; }));
+    REQUIRE(server.accepted.front()->greet(identity(2), wire::Purpose::data, wire::Role::responder));
+    idle(node.loop, 100ms);
+    SUBCASE("by a reset") {
+        peer.reset();  // with the Interest unread
+        CHECK(node.wait([&] { return node.events.downs == 1; }));
+        CHECK(server.accepted.front()->closed_by_peer());
+    }
+    SUBCASE("not when it is closed in order") {
+        REQUIRE(peer->next_frame());
+        peer.reset();
+        idle(node.loop, 100ms);
+        CHECK(node.events.downs == 0);
+    }
+}
+
 TEST_CASE("two nodes that dial each other at once end with one link up on each side") {
     // Both directions carry requests; neither side may see the other go down and up.
     Node a(1);

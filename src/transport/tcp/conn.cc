@@ -100,7 +100,7 @@ void Conn::wake_at(std::size_t bytes) {
 }
 
 void Conn::on_poll_error(int os_errno) {
-    close(std::string("the connection broke: ") + std::strerror(os_errno));
+    break_off(std::string("the connection broke: ") + std::strerror(os_errno));
 }
 
 void Conn::read_frames() {
@@ -318,7 +318,12 @@ void Conn::cancel_fetch(RequestId request) {
 }
 
 void Conn::protocol_error(const std::string& why) {
-    close("the peer broke the protocol: " + why, FetchEnd::protocol_error);
+    break_off("the peer broke the protocol: " + why, FetchEnd::protocol_error);
+}
+
+void Conn::break_off(const std::string& why, FetchEnd end) {
+    broken_ = true;
+    close(why, end);
 }
 
 void Conn::close(const std::string& why, FetchEnd end) {

@@ -81,6 +81,7 @@ class Conn final : public uv::PollHandler {
     [[nodiscard]] bool dialled() const { return dialled_; }
     [[nodiscard]] const std::optional<Mac>& key() const { return key_; }
     [[nodiscard]] bool closed() const { return closed_; }
+    [[nodiscard]] bool broken() const { return broken_; }
     [[nodiscard]] Instant last_used() const { return last_used_; }
     [[nodiscard]] bool in_use() const;
     /// Messages do not get through any more. Ask ten times a second.
@@ -114,6 +115,8 @@ class Conn final : public uv::PollHandler {
     void release();
     /// Ends all fetches (with `end`) and serves, then on_closed.
     void close(const std::string& why, FetchEnd end = FetchEnd::link_lost);
+    /// The same for a fault: messages that were sent on it may be lost.
+    void break_off(const std::string& why, FetchEnd end = FetchEnd::link_lost);
 
     void on_readable() override;
     void on_writable() override;
@@ -177,6 +180,7 @@ class Conn final : public uv::PollHandler {
     const std::optional<Mac> key_;
     const std::size_t requests_in_max_;
     bool closed_ = false;
+    bool broken_ = false;
     bool paused_ = false;  // no block: not reading
     bool held_ = false;    // the loop is behind: not reading either
     const std::shared_ptr<Told> told_ = std::make_shared<Told>();

@@ -42,7 +42,7 @@ void Conn::send(const wire::TransferMessage& message) {
     messages_bytes_ += bytes.size();
     messages_.push_back(std::move(bytes));
     if (messages_bytes_ > kMessagesBytesMax || messages_.size() > kMessagesMax) {
-        return close("the peer does not read: over 4 MiB of messages wait for it");
+        return break_off("the peer does not read: over 4 MiB of messages wait for it");
     }
     if (!want_write_) write_some();
 }
@@ -132,8 +132,8 @@ bool Conn::send_piece(std::uint64_t& budget) {
         if (want_write_) return false;
         if (sent == 0 || errno == EIO) order.file->on_unreadable();
         // The head of the piece is out: nothing but its bytes may follow.
-        close(sent == 0 ? "a blob's file became shorter while it was sent"
-                        : std::string("sending a chunk failed: ") + std::strerror(errno));
+        break_off(sent == 0 ? "a blob's file became shorter while it was sent"
+                            : std::string("sending a chunk failed: ") + std::strerror(errno));
         return false;
     }
     const auto count = static_cast<std::uint64_t>(sent);

@@ -161,6 +161,10 @@ void Shard::drop(NodeId id, const std::string& why) {
     while (!peer.conns.empty()) peer.conns.front()->close(why);
 }
 
+void Shard::drop_if_up(NodeId id, const std::string& why) {
+    if (const auto found = peers_.find(id); found != peers_.end() && found->second->up) drop(id, why);
+}
+
 void Shard::ensure_dial(Peer& peer) {
     if (peer.dial || peer.retry) return;
     if (!peer.address.empty()) return dial(peer);
@@ -345,6 +349,7 @@ void Shard::on_closed(Conn& conn, const std::string& why) {
     context_.windows.on_closed(conn.id());
     window_timer_.set(context_.windows.due());
     if (!conn.dialled()) --context_.inbound;
+    const bool messages_lost = peer.talk == &conn && conn.broken();
     if (peer.talk == &conn) peer.talk = nullptr;
     const auto at = std::find_if(peer.conns.begin(), peer.conns.end(),
                                  [&](const auto& one) { return one.get() == &conn; });
@@ -352,7 +357,9 @@ void Shard::on_closed(Conn& conn, const std::string& why) {
     peer.conns.erase(at);
     if (gate_->shard != nullptr) later([this] { graveyard_.clear(); });
     log::debug("data.link_down", {{"node", peer.id.brief()}, {"why", why}});
-    if (peer.conns.empty() && (!peer.dial || peer.fetches.empty())) fail_waiting(peer, why);
+    // The core has to know: a Have is said once.
+    if (messages_lost && !peer.conns.empty()) later([this, id = peer.id, why] { drop_if_up(id, why); });
+    if (peer.conns.empty() && (messages_lost || !peer.dial || peer.fetches.empty())) fail_waiting(peer, why);
 }
 
 void Shard::warm_up(Conn& conn, std::uint64_t serial, const ServeOrder& order) {

@@ -116,6 +116,7 @@ class Shard final : public ConnOwner {
     Peer& peer_of(NodeId id);
     [[nodiscard]] static Conn* dialled_conn(const Peer& peer);
     [[nodiscard]] static Conn* asked_conn(const Peer& peer, RequestId request);
+    void drop_if_up(NodeId id, const std::string& why);
     void ensure_dial(Peer& peer);
     void dial(Peer& peer);
     void on_dialled(NodeId id, tl::expected<Greeted, GreetError> outcome);
