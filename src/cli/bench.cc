@@ -229,9 +229,7 @@ Exit bench_peer(const Invocation& invocation, const AdminClient& node, const Con
             // One road right after the other: what else the machines do changes both alike.
             for (const std::string& road : plan.roads) {
                 if (!broken.ok()) break;
-                if (console.terminal) {
-                    console.err << "\r\033[K" << road << ", " << human_bytes(size) << ", depth " << depth << std::flush;
-                }
+                console.show_progress(road + ", " + human_bytes(size) + ", depth " + std::to_string(depth));
                 Answer cell = ask(node,
                                   "POST",
                                   "/v1/bench",
@@ -251,7 +249,7 @@ Exit bench_peer(const Invocation& invocation, const AdminClient& node, const Con
             if (!row.tcp.is_null() || !row.rdma.is_null()) rows.push_back(std::move(row));
         }
     }
-    if (console.terminal) console.err << "\r\033[K" << std::flush;
+    console.show_progress("");
     if (rows.empty()) return refuse(broken.ok() ? too_deep : broken, console);
     if (invocation.json) {
         console.out << pretty(as_json(rows, plan)) << '\n';

@@ -54,8 +54,7 @@ std::string coming_now(const Json& run, const ProgressLayout& layout) {
 /// In the first layout that fits, from `layout` on: it only shrinks, or the line would jump with its numbers.
 void show_coming(const Json& run, std::size_t& layout, const Console& console) {
     const auto line = [&] { return coming_now(run, kLayouts[layout]); };
-    const auto width = static_cast<std::size_t>(console.resized().width);
-    while (layout + 1 < kLayouts.size() && columns_of(line()) >= width) ++layout;
+    while (layout + 1 < kLayouts.size() && columns_of(line()) > console.progress_width()) ++layout;
     console.show_progress(line());
 }
 

@@ -65,8 +65,11 @@ std::size_t sequence(std::string_view text) {
 }  // namespace
 
 Console Console::resized() const {
-    if (descriptor < 0) return *this;
-    return {out, err, width_of(descriptor), colour, terminal, height_of(descriptor), descriptor};
+    Console now = *this;
+    if (descriptor < 0) return now;
+    now.width = width_of(descriptor);
+    now.height = height_of(descriptor);
+    return now;
 }
 
 std::string Console::paint(std::string_view text, Style style) const {
@@ -77,8 +80,12 @@ std::string Console::paint(std::string_view text, Style style) const {
 void Console::complain(std::string_view text) const { err << "fastreg: " << text << '\n'; }
 
 void Console::show_progress(std::string_view text) const {
-    if (!terminal) return;
-    err << "\r\033[K" << fitted(text, static_cast<std::size_t>(std::max(resized().width - 1, 1))) << std::flush;
+    if (progress) err << "\r\033[K" << fitted(text, progress_width()) << std::flush;
+}
+
+std::size_t Console::progress_width() const {
+    const int columns = err_descriptor < 0 ? width : width_of(err_descriptor);
+    return static_cast<std::size_t>(std::max(columns - 1, 1));  // one in the last column would begin a new line
 }
 
 Console own_console() {
@@ -86,8 +93,15 @@ Console own_console() {
     const char* no_color = std::getenv("NO_COLOR");
     const char* term = std::getenv("TERM");
     const bool dumb = term != nullptr && std::string_view(term) == "dumb";
-    const bool colour = terminal && !dumb && (no_color == nullptr || *no_color == '\0');
-    return {std::cout, std::cerr, width_of(STDOUT_FILENO), colour, terminal, height_of(STDOUT_FILENO), STDOUT_FILENO};
+    return {.out = std::cout,
+            .err = std::cerr,
+            .width = width_of(STDOUT_FILENO),
+            .colour = terminal && !dumb && (no_color == nullptr || *no_color == '\0'),
+            .terminal = terminal,
+            .height = height_of(STDOUT_FILENO),
+            .descriptor = STDOUT_FILENO,
+            .progress = ::isatty(STDERR_FILENO) == 1,
+            .err_descriptor = STDERR_FILENO};
 }
 
 void pause_for(Duration span) { (void)::poll(nullptr, 0, static_cast<int>(millis_of(span))); }

@@ -30,6 +30,8 @@ struct Console {
     bool terminal = false;
     int height = kUsualHeight;  // lines of `out`, where it is a terminal
     int descriptor = -1;        // of `out`, where it has one
+    bool progress = false;      // `err` is a terminal, wherever `out` goes
+    int err_descriptor = -1;
 
     static constexpr int kUsualHeight = 24;
 
@@ -41,6 +43,8 @@ struct Console {
     void complain(std::string_view text) const;
     /// One line on standard error that the next one is written over; nothing where no person looks.
     void show_progress(std::string_view text) const;
+    /// Columns that such a line may take now.
+    [[nodiscard]] std::size_t progress_width() const;
 };
 
 /// Of this process: standard output and error, ioctl for the width, else $COLUMNS, else as wide as anything gets.

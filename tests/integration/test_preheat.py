@@ -357,6 +357,22 @@ def test_a_watch_follows_the_size_of_its_terminal():
             watcher.wait()
 
 
+def test_progress_is_shown_where_standard_error_is_a_terminal():
+    """`pull | tee log` showed none, and `pull 2>log` wrote it there."""
+    with Mesh(2, "--replicas", "1", "--download-limit", "4MiB") as mesh:
+        for tag, seen in (("out", False), ("err", True)):
+            mesh[1].push_manifest("team/app", tag, [os.urandom(3_000_000)])
+            screen, terminal = os.openpty()
+            words = [FASTREG, "pull", f"team/app:{tag}", "--nodes", "all", "--data-dir", mesh[1].data_dir]
+            command = subprocess.run(words, stdout=subprocess.PIPE if seen else terminal,
+                                     stderr=terminal if seen else subprocess.PIPE, timeout=60, check=True)
+            os.write(terminal, b"end")
+            on_standard_error = os.read(screen, 4096) if seen else command.stderr
+            os.close(terminal)
+            os.close(screen)
+            equal(b"\r\033[K[" in on_standard_error, seen, f"a bar, with a terminal on standard {tag}")
+
+
 def test_a_fan_out_is_watched_from_before_it_begins():
     """`blob --watch` and `peers --watch` on a node that has nothing yet."""
     with Mesh(3, "--replicas", "1", "--download-limit", "3MiB") as mesh:
