@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/digest.h"
+#include "cli/blob_view.h"
 #include "cli/commands.h"
 #include "cli/format.h"
 #include "cli/json_view.h"
@@ -18,7 +19,6 @@ namespace fastreg::cli {
 namespace {
 
 constexpr std::uint64_t kBlobsPage = 1000;
-constexpr std::size_t kMapColumns = 64;
 
 Style style_of_state(std::string_view state) {
     if (state == "alive") return Style::good;
@@ -205,54 +205,6 @@ Answer all_blobs(const AdminClient& node, std::uint64_t limit) {
     }
 }
 
-void print_blob(const Json& blob, const Console& console) {
-    const std::uint64_t chunks = number_at(blob, {"chunks"});
-    const bool complete = flag_at(blob, {"complete"});
-    const bool size_known = at(blob, {"size"}).is_number();
-    const std::uint64_t have = complete ? chunks : number_at(blob, {"have"});
-    const std::string of_all = size_known ? grouped(have) + " of " + counted(chunks, "chunk") : counted(have, "chunk");
-    const std::string what = size_known ? human_bytes(number_at(blob, {"size"})) + ", " + counted(chunks, "chunk") +
-                                               " of " + bytes_at(blob, {"chunk_size"})
-                                         : std::string("size not known");
-    const std::string here = complete ? console.paint("complete", Style::good) : console.paint(of_all, Style::warning);
-    for (const std::string& text : {console.paint(text_at(blob, {"digest"}), Style::bold), what + "; here: " + here}) {
-        for (const std::string& line : fit_terminal(text, 0, console)) console.out << line << '\n';
-    }
-    const std::size_t room = static_cast<std::size_t>(std::max(console.width - 2, 1));  // beside the brackets
-    const std::string map =
-        chunk_line(text_at(blob, {"map"}), chunks, console.terminal ? std::min(kMapColumns, room) : kMapColumns);
-    if (!map.empty()) console.out << '[' << map << "]\n";
-    const auto name_of_node = [](const Json& row) {
-        const std::string name = text_at(row, {"name"});
-        const std::string id = text_at(row, {"node_id"});
-        if (id == "unknown") return std::string("not known");
-        if (id == "upstream" || id == "client") return id;
-        return name.empty() ? id.substr(0, 8) : name + " (" + id.substr(0, 8) + ")";
-    };
-    Table holders({{"HOLDER", false, 8, 0}, {"CHUNKS", true, 0, 1}, {"STATE", false, 0, 0}});
-    for (const Json& row : at(blob, {"holders"})) {
-        const bool whole = flag_at(row, {"complete"});
-        holders.add({{or_dash(name_of_node(row))},
-                     {at(row, {"chunks"}).is_number() ? grouped(number_at(row, {"chunks"})) : "-"},
-                     {whole ? "complete" : "partial", whole ? Style::good : Style::warning}});
-    }
-    Table sources({{"CAME FROM", false, 8, 0},
-                   {"VIA", false, 0, 2},
-                   {"CHUNKS", true, 0, 1},
-                   {"BYTES", true, 0, 0}});
-    for (const Json& row : at(blob, {"sources"})) {
-        sources.add({{or_dash(name_of_node(row))},
-                     {or_dash(text_at(row, {"transport"}))},
-                     {grouped(number_at(row, {"chunks"}))},
-                     {bytes_at(row, {"bytes"})}});
-    }
-    for (const Table* table : {&holders, &sources}) {
-        if (table->empty()) continue;
-        console.out << '\n';
-        table->print(console);
-    }
-}
-
 /// Asks and prints; with --watch again each second, until a signal or for so many times.
 Exit ask_and_print(const Invocation& invocation, const AdminClient& node, const std::string& path,
                    const Console& console, const Pace& pace,
@@ -260,7 +212,9 @@ Exit ask_and_print(const Invocation& invocation, const AdminClient& node, const 
     bool was_missing = false;
     for (std::uint64_t round = 1;; ++round) {
         const Answer answer = ask(node, "GET", path);
-        if (answer.exit == Exit::not_found && invocation.watch && round != invocation.times) {
+        const bool may_come =
+            answer.exit == Exit::not_found || text_at(answer.json, {"error", "code"}) == "unavailable";
+        if (may_come && invocation.watch && round != invocation.times) {
             if (!was_missing) console.complain(answer.complaint + "; waiting for it");
         } else if (!answer.ok()) {
             return refuse(answer, console);
@@ -329,7 +283,8 @@ Exit show_blob(const Invocation& invocation, const AdminClient& node, const Cons
                          "(`fastreg blobs --json` lists them)");
         return Exit::usage;
     }
-    return ask_and_print(invocation, node, "/v1/blobs/" + invocation.argument, console, pace, print_blob);
+    return ask_and_print(invocation, node, "/v1/blobs/" + invocation.argument, console, pace,
+                         [&](const Json& blob, const Console& now) { print_blob(blob, now, invocation.watch); });
 }
 
 }  // namespace fastreg::cli

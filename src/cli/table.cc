@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <ostream>
+#include <span>
 
 #include "base/result.h"
+#include "cli/format.h"
 
 namespace fastreg::cli {
 namespace {
@@ -65,7 +67,7 @@ void Table::add(std::vector<Cell> row) {
     rows_.push_back(std::move(row));
 }
 
-void Table::print(const Console& console) const {
+void Table::print(const Console& console, std::size_t lines_max) const {
     std::vector<std::size_t> natural;
     for (std::size_t i = 0; i < columns_.size(); ++i) {
         std::size_t widest = columns_of(columns_[i].title);
@@ -95,10 +97,12 @@ void Table::print(const Console& console) const {
     };
     print_row([&](std::size_t i) { return columns_[i].title; },
               [](std::size_t) { return Style::dim; });
-    for (const auto& row : rows_) {
+    const std::size_t shown = lines() <= lines_max ? rows_.size() : std::max<std::size_t>(lines_max, 2) - 2;
+    for (const auto& row : std::span(rows_).first(shown)) {
         print_row([&](std::size_t i) { return row[i].text; },
                   [&](std::size_t i) { return row[i].style; });
     }
+    if (shown < rows_.size()) console.out << "and " << grouped(rows_.size() - shown) << " more\n";
 }
 
 }  // namespace fastreg::cli

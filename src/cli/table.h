@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <string>
 #include <vector>
 
@@ -28,8 +29,11 @@ class Table {
     /// As many cells as columns.
     void add(std::vector<Cell> row);
     [[nodiscard]] bool empty() const { return rows_.empty(); }
-    /// With its head line; every line at most console.width columns where the columns allow it.
-    void print(const Console& console) const;
+    /// That it takes with its head, uncut.
+    [[nodiscard]] std::size_t lines() const { return rows_.size() + 1; }
+    /// With its head line; every line at most console.width columns where the columns allow it. Of more than
+    /// `lines_max` lines, at least 2, the last one says how many rows are left out.
+    void print(const Console& console, std::size_t lines_max = SIZE_MAX) const;
 
   private:
     std::vector<Column> columns_;

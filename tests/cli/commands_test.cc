@@ -161,6 +161,31 @@ TEST_CASE("blob --watch says when the blob has gone") {
     CHECK(watched.err == "fastreg: nobody has it; waiting for it\n");
 }
 
+TEST_CASE("a frame of blob --watch fits the terminal, however many hold the blob and send it") {
+    // With 16 nodes the digest and the map of chunks were scrolled off each second.
+    json blob = {{"digest", kDigest}, {"size", 2097152}, {"chunks", 16}, {"have", 9}, {"map", "ff40"}};
+    for (int n = 0; n < 16; ++n) {
+        const json node = {{"node_id", std::string(32, 'a')}, {"name", "web-" + std::to_string(n)}};
+        blob["holders"].push_back(node);
+        blob["sources"].push_back(node);
+    }
+    const FakeNode fake(Script{{"GET /v1/blobs/" + kDigest, {json_reply(200, blob.dump())}}});
+    const Ran frame = run_cli({"blob", kDigest, "--watch", "--times", "1", "--data-dir", fake.data_dir()}, 80, true);
+    CHECK(std::ranges::count(frame.out, '\n') == Console::kUsualHeight - 1);
+    CHECK(frame.says("and 9 more\n\nCAME FROM"));
+    CHECK_FALSE(run_cli({"blob", kDigest, "--data-dir", fake.data_dir()}, 80, true).says("more"));
+}
+
+TEST_CASE("blob says when the directory gave no answer, and a watch waits for one") {
+    const std::string unknown = json_reply(503, R"({"error":{"code":"unavailable","message":"no owner answers"}})");
+    const std::string here = json_reply(200, R"({"size":7,"holders_unknown":"no owner answers"})");
+    const FakeNode fake(Script{{"GET /v1/blobs/" + kDigest, {unknown, unknown, here}}});
+    CHECK(run_cli({"blob", kDigest, "--data-dir", fake.data_dir()}).code() == 1);
+    const Ran watched = run_cli({"blob", kDigest, "--watch", "--times", "2", "--data-dir", fake.data_dir()});
+    CHECK(watched.err == "fastreg: no owner answers; waiting for it\n");
+    CHECK(watched.says("who else holds it is not known: no owner answers"));
+}
+
 TEST_CASE("blobs follows every page, and stops at the limit") {
     const std::string other = "sha256:" + std::string(64, 'f');
     const json one = {{"digest", kDigest}, {"size", 1024}, {"complete", true}, {"bytes", 1024}, {"home", true}};

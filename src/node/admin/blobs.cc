@@ -1,6 +1,7 @@
 // What a node tells of its blobs, and does with them by hand: a list, one of them, pins, a verification of all.
 #include <algorithm>
 #include <charconv>
+#include <tuple>
 
 #include "base/log.h"
 #include "node/admin/parts.h"
@@ -97,16 +98,18 @@ void Admin::blobs(const http::Request& request, const OnAdminAnswer& answer) {
 }
 
 void Admin::blob(const Digest& digest, OnAdminAnswer answer) {
-    core_.holders(digest, [this, digest, answer = std::move(answer)](std::optional<std::uint64_t> announced,
-                                                                     std::vector<directory::Holder> holders) {
+    core_.ask_directory(digest, [this, digest, answer = std::move(answer)](const Result<directory::Found>& found) {
+        std::vector<directory::Holder> holders = found ? found->holders : std::vector<directory::Holder>{};
         const auto info = core_.store().find(digest);
         const auto live = core_.transfer().status(digest);
         const auto rest = info || live ? std::nullopt : partial_of(core_.store(), digest);
         if (!info && !live && !rest && holders.empty()) {
-            return answer(error_answer(404, "not_found", "this node does not have " + digest.str() +
-                                                      ", and no member is known to have it"));
+            const std::string not_here = "this node does not have " + digest.str();
+            if (found) return answer(error_answer(404, "not_found", not_here + ", and no member is known to have it"));
+            return answer(error_answer(503, "unavailable",
+                                       not_here + ", and who does is not known: " + describe(found.error())));
         }
-        std::optional<std::uint64_t> size = announced;
+        std::optional<std::uint64_t> size = found ? found->size : std::nullopt;
         if (rest) size = rest->size;
         if (live && live->size) size = live->size;
         if (info) size = info->size;
@@ -117,6 +120,10 @@ void Admin::blob(const Digest& digest, OnAdminAnswer answer) {
             const Member* member = core_.gossip().find(id);
             return member != nullptr ? member->name : std::string();
         };
+        // The directory shuffles them, and a watch would. Those that are still at it come first.
+        std::ranges::sort(holders, {}, [&](const directory::Holder& holder) {
+            return std::tuple(holder.kind != directory::HolderKind::partial, named(holder.node), holder.node);
+        });
         Json who = Json::array();
         const NodeId self = core_.store().identity().node;
         if (info || live || rest) {
@@ -152,6 +159,8 @@ void Admin::blob(const Digest& digest, OnAdminAnswer answer) {
                    {"pinned", info && info->pinned},
                    {"pinned_as", pins_.names_of(digest)},
                    {"holders", std::move(who)},
+                   {"holders_sampled", holders.size() >= wire::kHoldersPerReplyMax},
+                   {"holders_unknown", found ? Json() : Json(describe(found.error()))},
                    {"sources", sources_of(core_, digest, info, live)}}));
     });
 }
