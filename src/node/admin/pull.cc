@@ -33,12 +33,11 @@ std::string_view state_of(const Preheat::Run& run, std::size_t failed) {
 }
 
 Json as_json(const Preheat::Run& run, Instant now) {
-    std::size_t done = 0, failed = 0, waiting = 0;
+    std::size_t done = 0, failed = 0, at_work = 0, waiting = 0;
     std::uint64_t size = 0, blobs = 0;  // of the image: whoever knows most of it
     Json failures = Json::array();
-    std::vector<std::pair<std::uint64_t, const std::pair<const NodeId, Preheat::NodeState>*>> slow;
-    for (const auto& entry : run.nodes) {
-        const auto& [id, state] = entry;
+    double last_ends_in = 0;  // seconds
+    for (const auto& [id, state] : run.nodes) {
         size = std::max(size, state.report.bytes);
         blobs = std::max(blobs, state.report.blobs);
         if (state.report.state == wire::PullState::done) {
@@ -48,17 +47,15 @@ Json as_json(const Preheat::Run& run, Instant now) {
             failures.push_back(named(id, state.name));
             failures.back()["why"] = state.report.text;
         } else if (state.told) {
-            slow.emplace_back(state.report.bytes == 0 ? UINT64_MAX : state.report.bytes_left, &entry);
+            ++at_work;
+            last_ends_in = std::max(last_ends_in, state.time_left.seconds_for(state.report.bytes_left));
         } else {
             ++waiting;
         }
     }
-    const auto count = std::min(kSlowestTold, slow.size());
-    std::ranges::partial_sort(slow, slow.begin() + static_cast<std::ptrdiff_t>(count), std::greater<>(),
-                              &decltype(slow)::value_type::first);
     Json slowest = Json::array();
-    for (std::size_t i = 0; i < count; ++i) {
-        const auto& [id, state] = *slow[i].second;
+    for (const NodeId& id : run.slowest(kSlowestTold)) {
+        const Preheat::NodeState& state = run.nodes.at(id);
         slowest.push_back(named(id, state.name));
         slowest.back()["bytes"] = state.report.bytes;
         slowest.back()["bytes_left"] = state.report.bytes_left;
@@ -76,7 +73,7 @@ Json as_json(const Preheat::Run& run, Instant now) {
              {{"all", run.nodes.size()},
               {"done", done},
               {"failed", failed},
-              {"running", slow.size()},
+              {"running", at_work},
               {"waiting", waiting},
               {"away", run.away.size()}}},
             {"blobs", blobs},
@@ -84,7 +81,7 @@ Json as_json(const Preheat::Run& run, Instant now) {
             {"bytes", all},
             {"bytes_left", left},
             {"bytes_per_second", static_cast<std::uint64_t>(run.bytes_per_second)},
-            {"left_s", known ? Json(static_cast<double>(left) / run.bytes_per_second) : Json()},
+            {"left_s", known ? Json(std::max(static_cast<double>(left) / run.bytes_per_second, last_ends_in)) : Json()},
             {"took_s", seconds_of((running ? now : run.ended) - run.began)},
             {"slowest", std::move(slowest)},
             {"away", away_of(run)},

@@ -418,6 +418,7 @@ void Preheat::count(Run& run) {
         const std::uint64_t came = here - std::min(here, state.report.bytes_found);
         run.bytes_came += came - std::min(came, state.bytes_counted);
         state.bytes_counted = came;
+        state.time_left.on_report(core_.now(), came);
     }
     const Duration passed = core_.now() - std::max(run.measured, run.began);
     const Duration rate_over = std::max(kRateOver, pace_of(run.nodes.size()).every());
@@ -425,6 +426,19 @@ void Preheat::count(Run& run) {
     if (run.measured == Instant{}) run.bytes_came = 0;  // most of it may have been there before
     run.bytes_per_second = static_cast<double>(std::exchange(run.bytes_came, 0)) / seconds_of(passed);
     run.measured = core_.now();
+}
+
+std::vector<NodeId> Preheat::Run::slowest(std::size_t most) const {
+    std::vector<std::pair<std::uint64_t, NodeId>> by_left;
+    for (const auto& [node, state] : nodes) {
+        if (!state.told || state.over()) continue;
+        by_left.emplace_back(state.report.bytes == 0 ? UINT64_MAX : state.report.bytes_left, node);
+    }
+    const auto end = by_left.begin() + static_cast<std::ptrdiff_t>(std::min(most, by_left.size()));
+    std::ranges::partial_sort(by_left, end, std::greater<>());
+    std::vector<NodeId> ids;
+    for (auto one = by_left.begin(); one != end; ++one) ids.push_back(one->second);
+    return ids;
 }
 
 bool Preheat::stop(std::uint64_t id) {

@@ -15,6 +15,7 @@
 #include "node/preheat/image_pull.h"
 #include "node/preheat/pull_orders.h"
 #include "node/preheat/report_pace.h"
+#include "node/preheat/time_left.h"
 
 namespace fastreg::node {
 
@@ -45,6 +46,7 @@ class Preheat {
         bool told = false;
         bool gone = false;  // it has failed only in that it died, stopped or left: it may come back
         std::uint64_t bytes_counted = 0;  // that had come to it at the last count
+        TimeLeft time_left;
         Instant heard;  // or told first
         Instant asked;
         [[nodiscard]] bool over() const { return report.state != wire::PullState::running; }
@@ -66,6 +68,9 @@ class Preheat {
         std::uint64_t bytes_here = 0;  // on all nodes that have not failed
         std::uint64_t bytes_came = 0;  // to all nodes, since `measured`
         Instant measured;
+
+        /// Those that are at work, the one with most bytes left first; `most` of them.
+        [[nodiscard]] std::vector<NodeId> slowest(std::size_t most) const;
     };
     /// Of this node, to the others.
     struct Links {
@@ -89,6 +94,7 @@ class Preheat {
     [[nodiscard]] const Run* find(std::uint64_t id) const;
     /// The same, for somebody who waits for its end.
     [[nodiscard]] const Run* watch(std::uint64_t id);
+    [[nodiscard]] const std::deque<Run>& runs() const { return runs_; }
     /// With those of the same image and nodes that nobody watches: their terminal may be gone. One that was watched
     /// a moment ago ends within seconds, unless it is again. Nodes keep what has arrived.
     /// False: it is not known, or has ended.

@@ -345,3 +345,19 @@ TEST_CASE("the more nodes pull the less often each reports, and none is asked or
     CHECK(beyond_its_links.ask_again_after() > 40s);
     CHECK(beyond_its_links.give_up_after() > 120s);
 }
+
+TEST_CASE("the time that a node has left is by its own speed, once enough has been seen of it") {
+    // By the speed of all it was a few seconds, and minutes when only the slow one was left.
+    TimeLeft left;
+    const auto after = [&](Duration span, std::uint64_t came) {
+        left.on_report(Instant{} + span, came);
+        return left.seconds_for(100U << 20U);
+    };
+    CHECK(after(0s, 0) == 0);
+    CHECK(after(10s, 500) == 0);
+    CHECK(after(15s, 900) == 0);
+    CHECK(after(20s, 500 + (10U << 20U)) == 100);
+    CHECK(after(30s, 500 + (10U << 20U)) == 200);
+    CHECK(after(31s, 1U << 20U) == 0);  // it has started anew
+    CHECK(after(35s, 9U << 20U) == 50);
+}
