@@ -205,6 +205,29 @@ def test_all_nodes_together_keep_the_limit_of_a_registry():
             upstream.close()
 
 
+def test_why_leads_from_a_slow_preheat_to_the_limit_of_the_registry():
+    """Only the node that fetched knew of the limit, and nobody said which one that is."""
+    with Mesh(0) as mesh:
+        upstream = Upstream(mesh)
+        try:
+            add_limited(mesh, 3, upstream, "limit")
+            layer = os.urandom(96 * MIB)
+            upstream.push_manifest("library/app", "v1", [layer])
+            run = mesh[1].json("pull", "library/app:v1", "--nodes", "all", "--no-wait")
+            by_id = {node.status()["node_id"]: node for node in mesh.nodes}
+
+            def told(node, code):
+                return [cause for cause in node.json("why", "library/app:v1") if cause["cause"] == code]
+            until(lambda: sum(bool(told(node, "fetched_by_other")) for node in mesh.nodes) == 2, "two name a fetcher")
+            preheat, = told(mesh[1], "preheat_runs")
+            equal((preheat["id"], sorted(preheat["slowest"])), (run["id"], ["node1", "node2", "node3"]), str(preheat))
+            fetcher, = {cause["node_id"] for node in mesh.nodes for cause in told(node, "fetched_by_other")
+                        if cause["digest"] == digest_of(layer)}
+            equal({cause["bytes_per_second"] for cause in told(by_id[fetcher], "held_to_rate")}, {RATE}, "its limit")
+        finally:
+            upstream.close()
+
+
 def test_a_limit_that_lets_nothing_arrive_is_refused():
     """A forgotten unit must not look like a broken mesh."""
     with Mesh(0) as mesh:

@@ -26,6 +26,20 @@ Json as_json(const Cause& cause) {
     return json;
 }
 
+std::vector<PreheatFacts> preheats_of(const Preheat& preheat) {
+    constexpr std::size_t kSlowestNamed = 3;
+    std::vector<PreheatFacts> all;
+    for (const Preheat::Run& run : preheat.runs()) {
+        if (run.ended != Instant::never()) continue;
+        PreheatFacts facts{run.id, run.manifests, run.nodes.size(), 0, {}};
+        facts.manifests.push_back(run.digest);
+        for (const auto& [id, state] : run.nodes) facts.open += state.over() ? 0 : 1;
+        for (const NodeId& id : run.slowest(kSlowestNamed)) facts.slowest.push_back(run.nodes.at(id).name);
+        all.push_back(std::move(facts));
+    }
+    return all;
+}
+
 /// The first of these that anybody knows, or else the last one.
 void explain_one(Core& core, const NodeFacts& node, std::vector<Subject> places, const OnWhy& tell) {
     const Subject first = places.front();
@@ -58,6 +72,7 @@ void Admin::why(const http::Request& request, OnAdminAnswer answer) {
     if (!subject) return answer(error_answer(400, "invalid_argument", subject.error().what));
     NodeFacts node = node_facts(core_);
     node.state = facts_.state();
+    node.preheats = preheats_of(*facts_.preheat);
     if (const auto pool = mesh_.receive_pool()) {
         node.blocks = pool->count();
         node.blocks_free = pool->free_count();

@@ -341,6 +341,12 @@ std::uint64_t FirstHand::rate_of(const Digest& digest) const {
     return pacer == nullptr ? 0 : pacer->rate();
 }
 
+std::optional<NodeId> FirstHand::fetcher_of(const Digest& digest) const {
+    const auto at = pulls_.find(digest);
+    if (at == pulls_.end() || at->second->granted || !at->second->fetcher.known()) return std::nullopt;
+    return at->second->fetcher;
+}
+
 std::optional<double> FirstHand::speed_of(const Digest& digest) {
     const Origin::Place* const place = places_->find(digest);
     if (place == nullptr) return std::nullopt;

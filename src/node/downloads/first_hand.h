@@ -72,6 +72,9 @@ class FirstHand {
     /// Bytes a second that may come of it now, where this node fetches it and its registry has a limit; else 0.
     [[nodiscard]] std::uint64_t rate_of(const Digest& digest) const;
 
+    /// The other node that fetches it for all, by the last word of the directory.
+    [[nodiscard]] std::optional<NodeId> fetcher_of(const Digest& digest) const;
+
     /// Bytes a second that the registry of this blob gave the last time this node fetched some MiB there, or a guess.
     /// Nothing for a blob that no registry is known to have.
     [[nodiscard]] std::optional<double> speed_of(const Digest& digest);

@@ -50,6 +50,7 @@ inline constexpr Code kPeerUnreachable = "peer_unreachable";
 inline constexpr Code kPeerQuarantined = "peer_quarantined";
 inline constexpr Code kDiskWaits = "disk_waits";
 inline constexpr Code kHeldToRate = "held_to_rate";
+inline constexpr Code kFetchedByOther = "fetched_by_other";
 
 // It is not here.
 inline constexpr Code kElsewhere = "held_elsewhere";
@@ -86,6 +87,7 @@ inline constexpr Code kManifestUnread = "manifest_unread";
 inline constexpr Code kImageWhole = "image_whole_here";
 inline constexpr Code kPartsElsewhere = "parts_elsewhere";
 inline constexpr Code kPartsComing = "parts_coming";
+inline constexpr Code kPreheatRuns = "preheat_runs";
 inline constexpr Code kPartMissing = "part_missing";
 inline constexpr Code kPartNotLinked = "part_not_linked";
 

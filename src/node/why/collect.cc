@@ -77,7 +77,10 @@ BlobFacts blob_facts(Core& core, const Digest& digest, std::uint64_t wall_ms) {
         }
     }
     blob.download = core.transfer().explain(core.now(), digest);
-    if (blob.download) blob.registry_rate = core.downloads().first_hand().rate_of(digest);
+    if (blob.download) {
+        blob.registry_rate = core.downloads().first_hand().rate_of(digest);
+        blob.fetcher = core.downloads().first_hand().fetcher_of(digest);
+    }
     blob.mirrored = core.downloads().first_hand().has_registry(digest);
     blob.finishing = core.downloads().finishing(digest);
     if (!blob.info && !blob.download && !blob.finishing) {

@@ -160,6 +160,14 @@ void why_coming(const NodeFacts& node, const BlobFacts& blob, Causes& causes) {
                      "Raise or drop `limit` or `mesh-limit` of its [[upstream]], and restart.")
             .with("bytes_per_second", blob.registry_rate);
     }
+    if (blob.fetcher) {
+        causes.plain(cause::kFetchedByOther,
+                     node_in_words(blob.who(*blob.fetcher)) +
+                         " fetches it from its registry for all; no node has it sooner than that one.",
+                     "`fastreg why` on that node tells how fast it comes, and names the `limit` or `mesh-limit` that "
+                     "holds for it.")
+            .with("node_id", blob.fetcher->str());
+    }
     for (const auto& peer : blob.download->peers) {
         if (peer.silent == Duration{}) continue;
         const KnownNode silent = blob.who(peer.node);

@@ -209,6 +209,20 @@ void why_parts(const ReferenceFacts& reference, Causes& causes) {
     if (elsewhere + unlooked > 0) why_elsewhere(reference, elsewhere, unlooked, of_all, causes);
 }
 
+void why_preheats(const NodeFacts& node, const Digest& image, Causes& causes) {
+    for (const PreheatFacts& run : node.preheats) {
+        if (std::ranges::count(run.manifests, image) == 0) continue;
+        const std::string slowest = run.slowest.empty() ? "" : "; most is left for " + listed(run.slowest);
+        causes.plain(cause::kPreheatRuns,
+                     "This node brings it to " + count_of(run.nodes, "node") + ", and waits for " +
+                         std::to_string(run.open) + slowest + ".",
+                     "`fastreg why` on those nodes tells what holds them back; `fastreg pull --stop " +
+                         std::to_string(run.id) + "` ends it.")
+            .with("id", run.id)
+            .with("slowest", run.slowest);
+    }
+}
+
 }  // namespace
 
 void why_reference(const NodeFacts& node, const ReferenceFacts& reference, Causes& causes) {
@@ -237,6 +251,7 @@ void why_reference(const NodeFacts& node, const ReferenceFacts& reference, Cause
     } else if (!reference.parts.empty()) {
         why_parts(reference, causes);
     }
+    if (reference.digest) why_preheats(node, *reference.digest, causes);
 }
 
 }  // namespace fastreg::node

@@ -67,6 +67,15 @@ struct KnownNode {
     [[nodiscard]] bool reachable() const { return state == MemberState::alive || state == MemberState::suspect; }
 };
 
+/// An image that this node is bringing to others.
+struct PreheatFacts {
+    std::uint64_t id = 0;
+    std::vector<Digest> manifests;  // and the index, if its name means one
+    std::size_t nodes = 0;
+    std::size_t open = 0;              // of those: neither done nor failed
+    std::vector<std::string> slowest;  // names
+};
+
 /// What is true of this node, whatever is asked for.
 struct NodeFacts {
     std::string name;
@@ -84,6 +93,7 @@ struct NodeFacts {
     std::uint64_t download_limit = 0;      // bytes a second; 0: none
     std::uint64_t upload_limit = 0;        // the same
     std::string handoff_waits_for;         // of a node that drains
+    std::vector<PreheatFacts> preheats;    // that have not ended
     static constexpr std::size_t kAwayMax = 16;
 };
 
@@ -109,6 +119,7 @@ struct BlobFacts {
     std::optional<transfer::DownloadView> download;
     bool mirrored = false;                          // a registry is known to have it
     std::uint64_t registry_rate = 0;                // bytes a second that its registry gives at most; 0: no limit
+    std::optional<NodeId> fetcher;                  // another node, which fetches it from there for all
     bool finishing = false;                         // pulled to the last chunk, and not in its place yet
     std::vector<transfer::Quarantine> quarantines;
     Homes::State copies;
