@@ -23,6 +23,7 @@ import rig
 
 BURST = "64kb"
 BUSY = 0.70  # above this share of the processors a run tells of the machine, not of the mesh
+NEAR_RATE = 0.985  # of a link's rate; the heads of packets take a hundredth
 WARNINGS = 80  # lines of the logs that a run which fails shows
 
 
@@ -116,7 +117,17 @@ class Swarm:
                 "burst", BURST, "latency", "50ms", ns=ns)
 
     def calibrate(self, seconds=3.0):
-        """Payload bytes a second of one link, busy in both directions at once: the slower one of the two."""
+        """Payload bytes a second of one link, busy in both directions at once. A sample that is too low makes the bound
+        long, and all look better than they are: so it is the best of three, unless one is near the link's own rate."""
+        best = 0
+        for _ in range(3):
+            best = max(best, self._sample_link(seconds))
+            if best * 8 >= NEAR_RATE * self.mbit * 1e6:
+                break
+        return best
+
+    def _sample_link(self, seconds):
+        """The slower one of its two directions."""
         rates = []
         ends = (1, 2) if self.count > 1 else (0, 1)
 
