@@ -76,6 +76,8 @@ class Sync {
         ShardSet pull;
         std::vector<ShardId> active;  // shards of the open question, ascending
         ShardMap<std::optional<Voice>> voices;  // what it said of those to be copied, as complete() takes it
+        /// Those of the shards being copied, as said before the copy began: a later word may be of rows that it lacks.
+        ShardMap<std::optional<Voice>> active_voices;
         /// Of the shards being copied from it, those that this node gives away: nothing was found yet that it lacks.
         ShardSet has_ours;
         bool pulling = false;         // else comparing

@@ -54,6 +54,7 @@ void Sync::step(Instant now, Outbox& out) {
         if (peer.pulling) {
             for (const auto shard : peer.active) {
                 if (gives_away(shard)) peer.has_ours.insert(shard);
+                if (const auto said = peer.voices.extract(shard)) peer.active_voices[shard] = *said;
             }
         }
         peer.attempts = 0;
@@ -296,7 +297,7 @@ void Sync::on_copied(Instant now, const NodeId& from, RequestId request, const S
         const auto done = std::move(peer.active);
         peer.active.clear();
         for (const auto shard : done) {
-            const auto said = peer.voices.extract(shard);
+            const auto said = peer.active_voices.extract(shard);
             if (peer.has_ours.contains(shard)) note_taken(shard, from);
             const auto* doubt = doubts_.find(shard);
             if (doubt != nullptr && doubt->copied_from == from) {

@@ -120,6 +120,29 @@ inline Broken heard_who_has_not_heard(std::uint64_t seed) {
     return mesh.says(mesh.d, "new");
 }
 
+/// An owner that had not heard of the new one does, and vouches, while a copy of its rows from before is on its way to
+/// a slow disk.
+inline Broken vouches_during_a_copy(std::uint64_t seed) {
+    Apart mesh(seed);
+    auto& net = mesh.net;
+    for (const auto n : {mesh.a, mesh.c, mesh.client}) mesh.cut(n, mesh.b);
+    mesh.cut(mesh.c, mesh.d);
+    if (!mesh.begun || !mesh.put(mesh.a, "copied")) return "the write is refused";
+    net.at(mesh.d).disk_takes = 1s;
+    mesh.c_leaves({mesh.b, mesh.d});
+    net.run_for(100ms);
+    if (!mesh.put(mesh.a, "new")) return "the write is refused";  // with c
+    mesh.c_leaves({mesh.a});
+    net.run_for(100ms);
+    mesh.cut(mesh.a, mesh.d);
+    net.run_for(2s);
+    if (auto broken = mesh.says(mesh.d, "new", true)) return broken;
+    net.cut.erase({node_id(mesh.a), node_id(mesh.d)});
+    net.cut.erase({node_id(mesh.d), node_id(mesh.a)});
+    net.run_for(4s);
+    return mesh.says(mesh.d, "new");
+}
+
 /// Seed 266 of the simulator. A node that had restarted on its disk a moment ago had met one of two others, took the
 /// mesh for one of two, and read alone, as one of two owners may.
 inline Broken met_one_of_two(std::uint64_t seed) {

@@ -27,6 +27,11 @@ TEST_CASE("the word of an owner that does not count the new one makes that one n
     survives(heard_who_has_not_heard);
 }
 
+TEST_CASE("an owner that vouches while its rows are being copied does not vouch for that copy") {
+    // The copy was older than its word, and lacked what it had acknowledged with the owner that left.
+    survives(vouches_during_a_copy);
+}
+
 TEST_CASE("a node that has met one of two others does not read alone (seed 266)") {
     // It read the row of its own disk in the millisecond in which a newer one was acknowledged.
     survives(met_one_of_two);

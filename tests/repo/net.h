@@ -28,6 +28,7 @@ struct DiskAndAnswers {
     std::int64_t skew_ms = 0;
     bool tells_clock = true;  // with its writes; the version before does not
     bool disk_fails = false;
+    Duration disk_takes{};  // for a write, beyond the usual
     std::map<Token, Status> puts;
     std::map<Token, GetDone> gets;
 };
@@ -146,7 +147,7 @@ class Net : public fastreg::test::VirtualNet<Repo, DiskAndAnswers, Action> {
             post(from, send->to, wire::encode(send->message));
         } else if (auto* persist = std::get_if<Persist>(&action)) {
             auto& last = disk_last_[from];
-            last = std::max(last + 1ns, now + delay());
+            last = std::max(last + 1ns, now + delay() + node.disk_takes);
             schedule(last, from, [this, persist = *persist](Node& on, Outbox& out) {
                 write(on, persist, out);
             });
