@@ -108,6 +108,7 @@ void Readiness::settle(const Mesh& mesh, ShardId shard) {
     ready_ = firm_ || nobody_missing || survivor || kept_ || back_together(mesh, shard);
     if (firm_ || (ready_ && count(Voice::served) > 0)) served_ = true;
     if (!firm_) return;
+    woke_ = false;
     voices_.clear();
     heard_.clear();
     behind_.clear();

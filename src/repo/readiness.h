@@ -38,6 +38,8 @@ class Readiness {
     void withdraw() { ready_ = firm_; }
     /// It answered alone and with rows: may go on if those it meets are silent.
     void keep() { kept_ = true; }
+    /// The process stood still: a question that it reads now may have been asked before that.
+    void stood_still() { woke_ = true; }
 
     [[nodiscard]] bool ready() const { return ready_; }
     /// What this node has is from those who had the shard before, or is its own from before.
@@ -48,6 +50,8 @@ class Readiness {
     /// Who can be asked and would help.
     [[nodiscard]] std::vector<NodeId> to_ask(const Mesh& mesh) const;
     [[nodiscard]] bool lacks(const NodeId& node) const;
+    /// What the node says in a question of its own counts. After standing still, only once it was heard in a reply.
+    [[nodiscard]] bool hears_unasked(const NodeId& node) const { return !woke_ || said_by(node) != nullptr; }
 
   private:
     /// No member counts more members than this node does: those it has not heard of may have been owners.
@@ -64,6 +68,7 @@ class Readiness {
     bool kept_ = false;
     bool served_ = false;
     bool remembered_ = false;
+    bool woke_ = false;  // and has not been firm since
     std::vector<NodeId> voices_;  // may have been owners
     std::vector<std::pair<NodeId, Voice>> heard_;  // each once
     NodeSet behind_;

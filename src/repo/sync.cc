@@ -117,8 +117,12 @@ void Sync::on_owner_changes(Instant now, const std::vector<OwnerChange>& changes
 }
 
 void Sync::on_stood_still(Instant now, Outbox& out) {
+    // What has waited in its sockets meanwhile is read next, and is as old as its own rows.
+    while (!peers_.empty()) fail(now, NodeId(peers_.begin()->first));
     for (auto [shard, owned] : owned_) {
-        if (mesh_.table.of(shard).size() > 1) begin(now, shard, owned, {});
+        if (mesh_.table.of(shard).size() <= 1) continue;
+        owned.right.stood_still();
+        begin(now, shard, owned, {});
     }
     step(now, out);
 }

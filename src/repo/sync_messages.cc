@@ -169,13 +169,14 @@ void Sync::answer_summary(Instant now, const NodeId& from, const wire::RepoSumma
             absence_.kept_since(mesh_, shard, message.last)) {
             RepoSummary::set_bit(reply.kept, i);
         }
+        const bool counts = owned != nullptr && owned->right.hears_unasked(from);
         if (doubted) {
             // Its rows are asked for when this node knows what its own are worth.
         } else if (equal || item.count == 0) {
-            complete(now, shard, from, counted_voice(message, i));
+            if (counts) complete(now, shard, from, counted_voice(message, i));
         } else if (owned != nullptr) {
             peers_[from].pull.insert(shard);
-            peers_[from].voices[shard] = counted_voice(message, i);
+            if (counts) peers_[from].voices[shard] = counted_voice(message, i);
         }
         say(voice(shard), reply, i);
         if (doubted || !mesh_.table.owns(shard, from)) RepoSummary::set_bit(reply.behind, i);
@@ -304,7 +305,7 @@ void Sync::on_copied(Instant now, const NodeId& from, RequestId request, const S
                 discard_deleted(now, shard, from, out);
                 continue;
             }
-            complete(now, shard, from, said ? *said : std::nullopt);
+            if (said) complete(now, shard, from, *said);
         }
     }
     step(now, out);

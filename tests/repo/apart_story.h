@@ -168,8 +168,11 @@ inline Broken met_one_of_two(std::uint64_t seed) {
     return net.value(2, "app", Apart::kTag) == "new" ? Broken() : "it reads nothing new when it has met both";
 }
 
+/// What came just as a process was stopped, and waits in its sockets.
+enum class Unread : std::uint8_t { nothing, questions, replies };
+
 /// Others took the place of a node that stood still for longer than its grace, and it does not know.
-inline Broken stood_still(std::uint64_t seed) {
+inline Broken stood_still_with(Unread unread, std::uint64_t seed) {
     Apart mesh(seed);
     auto& net = mesh.net;
     Member frozen = net.at(mesh.c).member;
@@ -177,7 +180,19 @@ inline Broken stood_still(std::uint64_t seed) {
         frozen.state = state;
         for (const auto n : who) net.inform(node_id(n), frozen);
     };
+    const auto compares = [&](std::uint64_t who, std::uint64_t with) {  // as with anybody who is back
+        Member other = net.at(with).member;
+        other.state = MemberState::dead;
+        net.inform(node_id(who), other);
+        net.inform(node_id(who), net.at(with).member);
+    };
+    net.recorded = node_id(mesh.c);
+    for (const auto n : {mesh.a, mesh.b}) {
+        if (unread == Unread::questions) compares(n, mesh.c);
+        if (unread == Unread::replies) compares(mesh.c, n);
+    }
     net.stands.insert(node_id(mesh.c));
+    if (unread != Unread::nothing) net.run_for(100ms);
     others_hear(MemberState::dead, {mesh.a, mesh.b, mesh.d, mesh.client});
     net.run_for(130s);
     mesh.cut(mesh.a, mesh.b);
@@ -187,7 +202,15 @@ inline Broken stood_still(std::uint64_t seed) {
     others_hear(MemberState::alive, {mesh.b, mesh.client});
     mesh.cut(mesh.d, mesh.b);
     mesh.cut(mesh.d, mesh.c);
-    return mesh.says(mesh.c, "new", true);
+    net.replay();
+    if (auto broken = mesh.says(mesh.c, "new", true)) return broken;
+    net.cut.clear();
+    others_hear(MemberState::alive, {mesh.a, mesh.d});
+    net.run_for(3s);
+    if (net.at(mesh.c).core->stats().shards_copying > 0) return "it never answers again";
+    return mesh.says(mesh.c, "new");
 }
+
+inline Broken stood_still(std::uint64_t seed) { return stood_still_with(Unread::nothing, seed); }
 
 }  // namespace fastreg::repo::test

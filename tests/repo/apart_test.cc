@@ -43,6 +43,18 @@ TEST_CASE("a node that stood still for longer than its grace does not answer as 
     survives(stood_still);
 }
 
+TEST_CASE("questions that waited for a node that stood still do not make it an owner again" *
+          doctest::test_suite("long")) {
+    // Two had vouched in them, minutes ago, for the rows that it has.
+    survives([](std::uint64_t seed) { return stood_still_with(Unread::questions, seed); });
+}
+
+TEST_CASE("replies that waited for a node that stood still do not make it an owner again" *
+          doctest::test_suite("long")) {
+    // The same of what it had asked itself.
+    survives([](std::uint64_t seed) { return stood_still_with(Unread::replies, seed); });
+}
+
 TEST_CASE("of four nodes an owner leaves while another is cut off: the new owner does not take the third one's word") {
     // Seed 68466: they were a mesh of three then, where a survivor's word is taken. It had missed the tag.
     Net net(1);
