@@ -290,6 +290,31 @@ def test_one_client_of_a_proxy_does_not_keep_others_from_logging_in():
             flood = [pool.submit(tried, f"nobody{i}", f"10.0.{i}.1, 192.0.2.1") for i in range(80)]
             until(lambda: any(one.done() and one.result() == 503 for one in flood), "it has all that it may have")
             equal(tried("alice", "192.0.2.2"), 200, "alice")
+            check(sum(one.result() == 503 for one in flood) > 30, "most of the others got no look")
+
+
+def test_a_full_line_of_passwords_is_no_way_to_guess():
+    """503 or 200 told each guess, and none was counted."""
+    with guarded(1, cost=12, alice="sesame") as (mesh, _):
+        def tried(user, password):
+            return status_from(mesh[1], "127.0.0.1", {**basic(user, password), "X-Forwarded-For": "192.0.2.1"})
+        equal(tried("alice", "sesame"), 200, "alice logs in")
+        over = []
+
+        def keep_a_place(number):
+            while not over:
+                if tried(f"nobody{number} {time.monotonic()}", "x") == 503:
+                    time.sleep(0.002)
+        with concurrent.futures.ThreadPoolExecutor(12) as pool:
+            pool.map(keep_a_place, range(12))
+            try:
+                until(lambda: tried("somebody", str(time.monotonic())) == 503, "the line is full")
+                for guess in range(120):
+                    tried("alice", f"guess {guess}")
+                equal(tried("alice", "sesame"), 429, "the right one after 120 guesses")
+            finally:
+                over.append(True)
+                mesh[1].stop()
 
 
 def test_a_password_for_docker_hub():

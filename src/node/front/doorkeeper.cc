@@ -28,7 +28,7 @@ constexpr const char* kWrongPassword = "the name or the password is wrong";
 constexpr Duration kKnownFor = 300s;
 constexpr std::size_t kStrangersMax = 4'096;    // clients that were wrong
 constexpr unsigned kWrongMax = 10;              // in kWrongFor; then the client has to wait
-constexpr unsigned kGuessesMax = 100;           // more of them, for users who were let in from there
+constexpr unsigned kGuessesMax = 100;           // in kWrongFor, that get no look and would have been let in if right
 constexpr Duration kWrongFor = 60s;
 
 /// Who somebody proved to be.
@@ -193,14 +193,27 @@ struct Doorkeeper::State : std::enable_shared_from_this<State> {
         return whence.guesser + '\0' + user;
     }
 
+    /// Of the present kWrongFor.
+    [[nodiscard]] Wrong wrong_of(Instant now, const Whence& whence) {
+        const Wrong* had = strangers.find(whence.guesser);
+        return had != nullptr && now - had->since < kWrongFor ? *had : Wrong{0, now};
+    }
+
+    void count(Instant now, const Whence& whence, unsigned Wrong::*what) {
+        Wrong had = wrong_of(now, whence);
+        ++(had.*what);
+        strangers.put(whence.guesser, had);
+    }
+
     /// Of a guesser that has to wait, even a password that is known to be right is refused: or it could go on guessing,
     /// and without the time of bcrypt. But for a user who was let in from there, kGuessesMax times.
     [[nodiscard]] bool is_held_up(Instant now, const Whence& whence, const std::string& user, bool right) {
-        const Wrong* had = strangers.find(whence.guesser);
-        if (had == nullptr || had->times < kWrongMax || now - had->since >= kWrongFor) return false;
+        const Wrong had = wrong_of(now, whence);
+        if (had.guesses >= kGuessesMax) return true;
+        if (had.times < kWrongMax) return false;
         const Instant* until = let_in.find(visit_of(whence, user));
-        if (until == nullptr || now >= *until || had->guesses >= kGuessesMax) return true;
-        if (!right) strangers.put(whence.guesser, Wrong{had->times, had->since, had->guesses + 1});
+        if (until == nullptr || now >= *until) return true;
+        if (!right) count(now, whence, &Wrong::guesses);
         return !right;
     }
 
@@ -232,6 +245,7 @@ struct Doorkeeper::State : std::enable_shared_from_this<State> {
             return one.second.whence.guesser == whence.guesser || one.second.whence.asker == whence.asker;
         });
         if (looks.size() >= kLooksMax || of_them >= kWrongMax) {
+            count(now, whence, &Wrong::guesses);
             return answered(tl::unexpected(late(r::ErrorCode::unavailable, "too many clients log in at once", 1)));
         }
         looks[key] = {std::move(password), std::move(whence), {std::move(answered)}};
@@ -262,12 +276,13 @@ struct Doorkeeper::State : std::enable_shared_from_this<State> {
         if (right) {
             known.put(key, now + kKnownFor);
             let_in.put(visit_of(look.whence, user), now + kKnownFor);
-            strangers.erase(guesser);
+            // A right password pardons wrong ones. Not those that got no look: they may be of another user's.
+            Wrong had = wrong_of(now, look.whence);
+            had.times = 0;
+            had.guesses == 0 ? strangers.erase(guesser) : strangers.put(guesser, had);
         } else {
             refused.put(key, now + kKnownFor);
-            const Wrong* had = strangers.find(guesser);
-            const bool fresh = had == nullptr || now - had->since >= kWrongFor;
-            strangers.put(guesser, fresh ? Wrong{1, now} : Wrong{had->times + 1, had->since, had->guesses});
+            count(now, look.whence, &Wrong::times);
             if (const auto unsaid = line.pass(now)) {
                 log::warn("auth.wrong_password", {{"user", user}, {"client", guesser}, {"repeats", *unsaid}});
             }
