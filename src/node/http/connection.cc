@@ -263,11 +263,20 @@ void HttpConnection::on_deadline() {
     } else if (phase_ == Phase::in_hand && !answering_ && body_ == Body::reading) {
         fail_body({Errc::timeout, 0, "the body of the request stopped arriving"});
         update_watch();
+    } else if (answering_ && stream_.queued() + kProgressMin <= queued_) {
+        wait_for_client();
     } else {
         // Idle, lingering, a client that takes nothing, or a handler that forgot a broken body.
         if (answering_) stream_.abort();
         close();
     }
+}
+
+// A socket is writable again when a third of its buffer is free, which may be a megabyte. That a slow
+// client reads shows in its queue.
+void HttpConnection::wait_for_client() {
+    queued_ = stream_.queued();
+    set_deadline(worker_.options().progress_deadline);
 }
 
 // Answers out.
@@ -389,7 +398,7 @@ void HttpConnection::pump() {
             return;
         case HttpAnswer::State::blocked:
         case HttpAnswer::State::spent:
-            set_deadline(worker_.options().progress_deadline);
+            wait_for_client();
             break;
         case HttpAnswer::State::hungry:
             clear_deadline();

@@ -91,9 +91,12 @@ class HttpConnection final : public uv::PollHandler {
 
     void set_deadline(Duration from_now);
     void clear_deadline() { deadline_ = Instant::never(); }
+    void wait_for_client();
     void on_timer();
     void on_deadline();
     void update_watch();
+
+    static constexpr std::size_t kProgressMin = 16U << 10U;  // of a body, in or out, within the deadline
 
     HttpWorker& worker_;
     const std::uint64_t id_;
@@ -121,6 +124,7 @@ class HttpConnection final : public uv::PollHandler {
     bool writable_wanted_ = false;
     bool pumping_ = false;
     bool warming_ = false;
+    std::size_t queued_ = 0;  // in the socket, when the deadline for the answer was set
     HttpAnswer answer_;
 
     Body body_ = Body::done;

@@ -7,12 +7,6 @@
 
 namespace fastreg::node {
 
-namespace {
-
-constexpr std::size_t kProgressMin = 16U << 10U;  // of a body, within the deadline
-
-}  // namespace
-
 void HttpConnection::read_body(std::shared_ptr<BodySink> sink) {
     if (answering_ || sink_ || body_ == Body::failed) {
         sink->on_end(

@@ -1,5 +1,7 @@
 #include "node/http/stream.h"
 
+#include <linux/sockios.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 
 #include <algorithm>
@@ -82,6 +84,11 @@ ssize_t HttpStream::send(ByteView plain, bool more) {
     // What the kernel does not take now goes with the next flush().
     if (!flush() && errno != EAGAIN && errno != EWOULDBLOCK) return -1;
     return static_cast<ssize_t>(part.size());
+}
+
+std::size_t HttpStream::queued() const {
+    int bytes = 0;
+    return ::ioctl(socket_.get(), SIOCOUTQ, &bytes) == 0 ? static_cast<std::size_t>(bytes) : 0;
 }
 
 void HttpStream::shut() {

@@ -41,6 +41,9 @@ class HttpStream {
     [[nodiscard]] bool flush();
     [[nodiscard]] bool has_output() const { return sent_ < sealed_out_.size(); }
 
+    /// Bytes in the kernel that the client has not taken yet.
+    [[nodiscard]] std::size_t queued() const;
+
     /// No more bytes to the client; it may still send.
     void shut();
     /// A reset for whoever is still there.
