@@ -428,7 +428,7 @@ void HttpConnection::on_warmed() {
 void HttpConnection::finish_answer() {
     answering_ = false;
     answer_ = {};
-    const bool keep = keep_ && !worker_.draining();
+    const bool keep = keep_ && !read_closed_ && !worker_.draining();
     if (exchange_ && log::enabled(log::Level::debug)) log_answer();
     if (keep) phase_ = Phase::head;
     if (const auto exchange = std::move(exchange_)) exchange->end(true, status_);

@@ -100,7 +100,10 @@ void HttpConnection::end_body(Status status) {
 
 // What arrived is given first: an upload goes on from there.
 void HttpConnection::fail_body(Error error) {
-    if (sink_ && block_fill_ > 0) deliver_block();
+    if (sink_ && block_fill_ > 0) {
+        deliver_block();
+        if (closed_ || phase_ == Phase::lingering) return;  // that block was one too many, and is answered
+    }
     end_body(tl::unexpected<Error>(std::move(error)));
     // A handler that does not answer a broken body must not keep the connection for ever.
     if (!closed_ && !answering_ && exchange_) set_deadline(worker_.options().progress_deadline);
