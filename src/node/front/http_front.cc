@@ -393,12 +393,18 @@ HttpFront::HttpFront(uv::Loop& loop, FrontOptions options, Metrics& metrics)
       admin_(std::make_unique<AdminDoor>(shared_)) {
     shared_->door = std::make_unique<Doorkeeper>(loop, metrics);
     show_certificate();
+    registry_server_ = std::make_unique<HttpServer>(options_.io_threads, http_options(), *registry_, registry_meters_);
+    admin_server_ = std::make_unique<HttpServer>(options_.io_threads, admin_options(), *admin_, admin_meters_);
+}
+
+HttpOptions HttpFront::admin_options() const {
     HttpOptions http = http_options();
-    registry_server_ = std::make_unique<HttpServer>(options_.io_threads, http, *registry_, registry_meters_);
     http.certificate = nullptr;
     http.connections_max = 64;
+    http.connections_kept = 16;  // who reaches admin.listen does not keep the operator from the commands
+    http.connections_per_address_max = http.connections_max;
     http.body_blocks = 4;
-    admin_server_ = std::make_unique<HttpServer>(options_.io_threads, http, *admin_, admin_meters_);
+    return http;
 }
 
 HttpOptions HttpFront::http_options() const {
@@ -418,6 +424,7 @@ HttpOptions HttpFront::http_options() const {
 void HttpFront::set_limits(const config::Limits& limits) {
     options_.limits = limits;
     registry_server_->set_limits(http_options());
+    admin_server_->set_limits(admin_options());
 }
 
 void HttpFront::show_certificate() {

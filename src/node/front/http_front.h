@@ -66,6 +66,7 @@ class HttpFront {
     struct Shared;
 
     [[nodiscard]] HttpOptions http_options() const;
+    [[nodiscard]] HttpOptions admin_options() const;
     void show_certificate();
 
     FrontOptions options_;

@@ -82,7 +82,8 @@ struct HttpServer::Acceptor {
         return std::clamp<std::size_t>(options.connections_max / 4, 4, kRefusedAtOnce);
     }
     [[nodiscard]] bool is_full(const Endpoint& peer) const {
-        if (counts->total->load() >= options.connections_max) return true;
+        const std::size_t kept = peer.empty() ? 0 : options.connections_kept;
+        if (counts->total->load() + kept >= options.connections_max) return true;
         const auto it = counts->by_address.find(peer.host);
         return !peer.empty() && it != counts->by_address.end() &&
                it->second >= options.connections_per_address_max;

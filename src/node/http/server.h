@@ -23,6 +23,7 @@ namespace fastreg::node {
 struct HttpOptions {
     http::ParserLimits parser;  // of a request's head
     std::size_t connections_max = 10'000;
+    std::size_t connections_kept = 0;  // of those, for clients of a unix socket alone
     std::size_t connections_per_address_max = 1'024;
     Duration head_deadline = 10s;  // from the first byte of a request (or the accept) to its end
     Duration idle_deadline = 60s;  // between requests

@@ -110,6 +110,72 @@ TEST_CASE("a client that takes nothing is cut, one that waits for us is not") {
     CHECK(served.settles_at(0));
 }
 
+TEST_CASE("a client that reads slowly and steadily is not cut") {
+    // It was, unless it took a third of the socket's buffer within the deadline.
+    HttpOptions options;
+    options.progress_deadline = 600ms;
+    const TempFile file(50'000'000);
+    Held held;
+    Served served(held.handle(), options);
+    HttpClient client(served.port());
+    REQUIRE(client.send(get("/")));
+    held.with([opened = file.open()](Exchange& exchange) {
+        exchange.respond(ok_head(), {{"", opened, 0, 50'000'000}});
+    });
+    for (int turn = 0; turn < 30; ++turn) {
+        for (std::size_t got = 0; got < 40'000;) got += client.read().value().size();
+        ::usleep(70'000);
+        REQUIRE(served.server->connections() == 1);
+    }
+    CHECK(served.settles_at(0));  // now that it reads no more
+}
+
+TEST_CASE("clients by TCP leave connections for those of the unix socket") {
+    HttpOptions options;
+    options.connections_max = 2;
+    options.connections_kept = 1;
+    Served served(echo_path, options);
+    const std::string path = "/tmp/fr-http-kept-" + std::to_string(::getpid()) + ".sock";
+    REQUIRE(served.server->listen_unix(path));
+    HttpClient one(served.port());
+    CHECK(one.ask(get("/")).status == 200);
+    CHECK(HttpClient(served.port()).ask(get("/")).status == 503);
+    CHECK(HttpClient(path).ask(get("/")).status == 200);
+    ::unlink(path.c_str());
+}
+
+TEST_CASE("a body that is both too long and broken keeps no connection") {
+    // The end of the body took the deadline from the connection, which lingered by then.
+    HttpOptions options;
+    options.linger = 100ms;
+    Served served(
+        [](const std::shared_ptr<Exchange>& exchange) {
+            exchange->read_body(1000, [exchange](const Result<Bytes>&) { exchange->respond(ok_head(), "no"); });
+        },
+        options);
+    HttpClient client(served.port());
+    const std::string head = "PUT / HTTP/1.1\r\nHost: t\r\nTransfer-Encoding: chunked\r\n\r\n";
+    CHECK(client.ask(head + "7d0\r\n" + std::string(2000, 'x') + "\r\nZZ\r\n").body == "no");
+    CHECK(served.settles_at(0));
+}
+
+TEST_CASE("a connection whose client stops sending during the answer ends with it") {
+    const TempFile file(1000);
+    Held held;
+    Served served(held.handle());
+    HttpClient client(served.port());
+    REQUIRE(client.send(get("/")));
+    held.with([opened = file.open()](Exchange& exchange) {
+        exchange.respond_growing(ok_head(), 0, 1000, [](std::uint64_t) {});
+        exchange.advance(opened, 500);
+    });
+    REQUIRE(client.read());
+    client.close_sending();
+    ::usleep(100'000);
+    held.with([](Exchange& exchange) { exchange.advance(nullptr, 1000); });
+    CHECK(served.settles_at(0));
+}
+
 TEST_CASE("connections over the limit get a 503, and room comes back") {
     HttpOptions options;
     options.connections_per_address_max = 3;
