@@ -1,5 +1,6 @@
 """A mesh under change: swarming, nodes that die, return, move, leave, or stop in the middle of a pull."""
 import json
+import itertools
 import os
 import shutil
 import signal
@@ -85,6 +86,28 @@ def test_a_restored_data_directory_comes_back():
         for number in (1, 3):
             equal(mesh[number].get("/v2/back/again/manifests/v1").status, 200, f"the tag at node {number}")
         check("member.identity_conflict" not in node.log_text(), "no copy was reported")
+
+
+def test_a_data_directory_from_before_the_last_run_comes_back():
+    """It runs in the same boot epoch a second time, and has lost what it took in the first."""
+    with Mesh(3, "--replicas", "2") as mesh:
+        node = mesh[2]
+        node.stop()
+        snapshot = shutil.copytree(node.data_dir, node.data_dir + ".snapshot")
+        mesh.restart(node)
+        mesh.settle()
+        layers = {"lost": os.urandom(300_000), "new": os.urandom(300_000)}
+        node.push_manifest("back/again", "lost", [layers["lost"]])
+        node.stop()
+        shutil.rmtree(node.data_dir)
+        shutil.move(snapshot, node.data_dir)
+        mesh.restart(node)
+        mesh.settle()
+        until(lambda: node.get("/readyz").status == 200, "it is ready", 40)
+        node.push_manifest("back/again", "new", [layers["new"]])
+        for (tag, layer), one in itertools.product(layers.items(), mesh.nodes):
+            equal(one.get(f"/v2/back/again/manifests/{tag}").status, 200, f"{tag} at node {one.number}")
+            check(one.get(f"/v2/back/again/blobs/{digest_of(layer)}").body == layer, f"its layer at node {one.number}")
 
 
 def test_a_pull_survives_the_death_of_its_source():
