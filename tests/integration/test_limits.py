@@ -145,11 +145,11 @@ def test_a_node_takes_no_more_than_it_may():
             upstream.close()
 
 
-def add_limited(mesh, count, upstream, key):
-    """Nodes that mirror this registry, with 16 MiB/s as that key of its table."""
+def add_limited(mesh, count, upstream, key, rate="16MiB"):
+    """Nodes that mirror this registry, with that rate as that key of its table."""
     config = os.path.join(mesh.root, "fastreg.toml")
     with open(config, "w") as f:
-        f.write(f'upstream-url = "{upstream.url}"\n[[upstream]]\nurl = "{upstream.url}"\n{key} = "16MiB"\n')
+        f.write(f'upstream-url = "{upstream.url}"\n[[upstream]]\nurl = "{upstream.url}"\n{key} = "{rate}"\n')
     for _ in range(count):
         mesh.add("--config", config)
     mesh.settle()
@@ -210,8 +210,8 @@ def test_why_leads_from_a_slow_preheat_to_the_limit_of_the_registry():
     with Mesh(0) as mesh:
         upstream = Upstream(mesh)
         try:
-            add_limited(mesh, 3, upstream, "limit")
-            layer = os.urandom(96 * MIB)
+            add_limited(mesh, 3, upstream, "limit", "1MiB")
+            layer = os.urandom(48 * MIB)
             upstream.push_manifest("library/app", "v1", [layer])
             run = mesh[1].json("pull", "library/app:v1", "--nodes", "all", "--no-wait")
             by_id = {node.status()["node_id"]: node for node in mesh.nodes}
@@ -223,7 +223,7 @@ def test_why_leads_from_a_slow_preheat_to_the_limit_of_the_registry():
             equal((preheat["id"], sorted(preheat["slowest"])), (run["id"], ["node1", "node2", "node3"]), str(preheat))
             fetcher, = {cause["node_id"] for node in mesh.nodes for cause in told(node, "fetched_by_other")
                         if cause["digest"] == digest_of(layer)}
-            equal({cause["bytes_per_second"] for cause in told(by_id[fetcher], "held_to_rate")}, {RATE}, "its limit")
+            equal({cause["bytes_per_second"] for cause in told(by_id[fetcher], "held_to_rate")}, {MIB}, "its limit")
         finally:
             upstream.close()
 
