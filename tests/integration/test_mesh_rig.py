@@ -178,6 +178,7 @@ def test_the_others_finish_when_one_node_is_slow_or_its_disk_is_full():
     for fault, words in (("slow", ("--rate", "40", "--size", "10")), ("full", ("--rate", "200", "--size", "48"))):
         said = survived(fault, *words)
         check(re.search(rf"{fault} \d;", said), said)
+        check(fault != "slow" or re.search("named: (slow|silent)", said), said)
 
 
 def test_a_node_whose_words_wait_for_seconds_in_its_uplink_finishes_too():
