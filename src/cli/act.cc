@@ -45,21 +45,33 @@ std::string leaving_now(const Json& left) {
 Exit print_left(const Invocation& invocation, const Json& left, bool gone, const Console& console) {
     const std::uint64_t blobs = number_at(left, {"blobs_left"});
     const std::uint64_t shards = number_at(left, {"shards_left"});
-    const bool all = !gone || (blobs == 0 && shards == 0);
+    const std::string state = text_at(left, {"state"});
+    const std::string waits_for = flag_at(left, {"handed_off"}) ? "" : text_at(left, {"waits_for"});
+    // A node says "leaving" for over two of our questions, unless this command was held up.
+    const bool cut_short = gone && state != "leaving" && !(state == "draining" && flag_at(left, {"handed_off"}));
     if (invocation.json) {
         Json json = left;
-        json["state"] = gone ? "left" : text_at(left, {"state"});
+        json["state"] = cut_short ? "stopped" : gone ? "left" : state;
         console.out << pretty(json) << '\n';
     } else if (!gone) {
         console.out << "leaving; the node hands off what it keeps and stops then; see fastreg status\n";
     } else {
         const std::uint64_t bytes = number_at(left, {"bytes"}) - number_at(left, {"bytes_left"});
-        console.out << "left the mesh; the node has stopped; handed off: "
-                    << counted(number_at(left, {"blobs"}) - blobs, "blob") << ", " << human_bytes(bytes) << '\n';
+        console.out << (cut_short ? "the node has stopped before it left the mesh"
+                                  : "left the mesh; the node has stopped")
+                    << "; handed off: " << counted(number_at(left, {"blobs"}) - blobs, "blob") << ", "
+                    << human_bytes(bytes) << '\n';
     }
-    if (all) return Exit::done;
-    console.complain(counted(blobs, "blob") + " and the rows of " + counted(shards, "shard") +
-                     " were not handed off; start the node again to have them back in the mesh");
+    if (!gone) return Exit::done;
+    if (blobs > 0 || shards > 0) {
+        console.complain(counted(blobs, "blob") + " and the rows of " + counted(shards, "shard") +
+                         " were not handed off; start the node again to have them back in the mesh");
+    } else if (cut_short || !waits_for.empty()) {
+        console.complain((waits_for.empty() ? "" : "it was still waiting for " + waits_for + ": ") +
+                         "the node may keep what no other has; start it again, and ask once more");
+    } else {
+        return Exit::done;
+    }
     return Exit::partly;
 }
 

@@ -50,7 +50,10 @@ config::Config Node::config_at_its_ports() const {
 }
 
 Status Node::begin_leave(std::optional<Duration> patience) {
-    if (state_ == State::stopping || state_ == State::leaving) return {};
+    if (state_ == State::stopping) {
+        return fail(Errc::unavailable, "the node is stopping, and hands nothing off; start it again, and ask then");
+    }
+    if (state_ == State::leaving) return {};
     const auto begun = core_->hand_off([this] { return service_->changes_in_hand() > 0; });
     if (!begun && !patience) return begun;
     if (!begun) {

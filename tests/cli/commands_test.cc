@@ -313,15 +313,27 @@ TEST_CASE("join tells the node whom to meet, and says why it did not work") {
 TEST_CASE("leave waits until the node has gone") {
     // "left" before the node has stopped would let an operator pull the plug too soon. An error, or a
     // connection that breaks off, is of a node that is still there; only a refused one is not.
-    const auto left = [](int blobs_left) {
-        return R"({"state":"draining","handed_off":false,"blobs":3,"blobs_left":)" + std::to_string(blobs_left) +
-               R"(,"bytes":3072,"bytes_left":0,"shards":9,"shards_left":0,"waits_for":"node7, node8"})";
+    const auto left = [](int blobs_left, const std::string& state = "draining", bool handed_off = false) {
+        return json{{"state", state},  {"handed_off", handed_off}, {"blobs", 3},  {"blobs_left", blobs_left},
+                    {"bytes", 3072},   {"bytes_left", 0},          {"shards", 9}, {"shards_left", 0},
+                    {"waits_for", "node7, node8"}}
+            .dump();
     };
-    const auto script = [&](int blobs_left) {
+    const auto ending = [&](const std::string& last) {
         return Script{{"POST /v1/leave", {json_reply(202, left(3))}},
-                      {"GET /v1/leave", {json_reply(200, left(2)), json_reply(200, left(blobs_left))}},
+                      {"GET /v1/leave", {json_reply(200, left(2)), json_reply(200, last)}},
                       {"", {"", json_reply(500, "busy"), "gone"}}};
     };
+    const auto script = [&](int blobs_left) { return ending(left(blobs_left, "leaving", blobs_left == 0)); };
+    for (const auto& [state, words] : {std::pair{"draining", "stopped before it left"},
+                                       std::pair{"stopping", "stopped before it left"},
+                                       std::pair{"leaving", "still waiting for node7"}}) {
+        CAPTURE(state);
+        const FakeNode unfinished(ending(left(0, state)));
+        const Ran ran = run_cli({"leave", "--data-dir", unfinished.data_dir()});
+        CHECK(ran.code() == 5);
+        CHECK(ran.says(words));
+    }
     const FakeNode fake(script(0));
     const Ran ran = run_cli({"leave", "--timeout", "90s", "--data-dir", fake.data_dir()});
     CHECK(ran.code() == 0);

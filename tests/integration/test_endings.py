@@ -165,6 +165,8 @@ def test_a_stop_takes_no_new_work_and_waits_no_longer_than_it_may():
             for s, head in late.items():
                 s.sendall(head[-1:])
                 equal(s.recv(12), b"HTTP/1.1 503", head.split(b"\r")[0])
+            left = node.cli("leave", code=1)  # it said "left the mesh", and nothing was handed off
+            check("the node is stopping" in left.stderr, left.stderr)
             equal(node.process.wait(20), 0, "its exit, long before the 30 s in which a reader is cut anyway")
             check(time.monotonic() - began >= 3, "the reader had its time")
 

@@ -70,6 +70,9 @@ void Handoff::collect() {
     }
 }
 
+/// What may end as one more home.
+bool Handoff::has_in_hand() const { return homes_.busy() || (busy_ && busy_()); }
+
 void Handoff::on_deadline(Instant now) {
     if (now < due_) return;
     due_ = now + kStep;
@@ -79,7 +82,7 @@ void Handoff::on_deadline(Instant now) {
         parts_.repo.hand_over(now, alone(), parts_.repo_out);
     }
     std::erase_if(later_, [&](const auto& entry) { return entry.second <= now; });
-    const bool in_hand = homes_.busy() || (busy_ && busy_());  // may end as one more home
+    const bool in_hand = has_in_hand();
     if (left_.empty() && !in_hand) collect();
     const bool quiet = left_.empty() && !in_hand;
     const bool all = quiet && !waits && parts_.repo.to_hand_over() == 0;
@@ -164,6 +167,9 @@ Handoff::Progress Handoff::progress() const {
         progress.waits_for = joined(owners);
     }
     if (progress.waits_for.empty() && !done_ && expects_somebody()) progress.waits_for = "a member that is away";
+    if (progress.waits_for.empty() && begun_ && !done_ && left_.empty() && has_in_hand()) {
+        progress.waits_for = "a push or a copy that is under way";
+    }
     return progress;
 }
 

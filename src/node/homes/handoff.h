@@ -45,6 +45,7 @@ class Handoff {
   private:
     [[nodiscard]] bool alone() const;
     [[nodiscard]] bool expects_somebody() const;
+    [[nodiscard]] bool has_in_hand() const;
     void collect();
     void go_on();
     void let_go(const Digest& digest, std::uint64_t size);
