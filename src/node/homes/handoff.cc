@@ -93,10 +93,14 @@ void Handoff::on_deadline(Instant now) {
 
 void Handoff::go_on() {
     std::vector<std::pair<Digest, std::uint64_t>> next;
-    for (const auto& [digest, size] : left_) {
-        if (open_.size() + next.size() >= kOpenMax) break;
+    // Round and round: from the first each time, blobs that nobody takes would keep all others waiting.
+    auto at = left_.upper_bound(begun_last_);
+    for (std::size_t seen = 0; seen < left_.size() && open_.size() + next.size() < kOpenMax; ++seen, ++at) {
+        if (at == left_.end()) at = left_.begin();
+        const auto& [digest, size] = *at;
         if (open_.contains(digest) || later_.contains(digest) || homes_.placing(digest)) continue;
         next.emplace_back(digest, size);
+        begun_last_ = digest;
     }
     for (const auto& [digest, size] : next) {
         if (mutant(Mutant::copy_let_go_unasked) && open_.insert(digest).second) {

@@ -61,6 +61,7 @@ class Handoff {
     std::map<Digest, std::uint64_t> left_;  // size
     std::set<Digest> open_;                 // of those: being copied
     std::map<Digest, Instant> later_;       // of those: that nobody took, until when they wait
+    Digest begun_last_;
     std::set<Digest> handed_;
     std::uint64_t handed_bytes_ = 0;
     std::size_t shards_ = 0;

@@ -52,6 +52,7 @@ struct Leaver : LoneNode {
         } else if (const auto message = wire::decode_node(frame)) {
             if (const auto* ask = std::get_if<wire::HomeRequest>(&*message)) {
                 asked[from] = ask->request;
+                offered.insert(ask->digest);
                 if (ask->few) told_few.insert(from);
             }
             if (const auto* reply = std::get_if<wire::HomeReply>(&*message)) replies.push_back(*reply);
@@ -74,6 +75,7 @@ struct Leaver : LoneNode {
     bool linked = false;  // by the word of those who are asked
     std::vector<NodeId> homes;
     std::map<NodeId, RequestId> asked;
+    std::set<Digest> offered;
     std::set<NodeId> told_few;
     std::vector<wire::HomeReply> replies;
 };
@@ -339,4 +341,19 @@ TEST_CASE("a copy that is given up while a member is away is made good by the ho
         node.pass(10s);
         CHECK_FALSE(node.asked.empty());
     }
+}
+
+TEST_CASE("blobs that nobody takes do not keep the others from being handed off") {
+    // Two sets of sixteen took turns, and what came behind them was never tried.
+    Leaver node;
+    for (int n = 0; n < 60; ++n) {
+        const std::string text = "layer " + std::to_string(n);
+        const ByteView bytes = as_bytes(text);
+        node.disk.store->put_small(digest_of(HashAlg::sha256, bytes), Bytes(bytes.begin(), bytes.end()), true,
+                                   store::Durability::home, [](const Status& status) { REQUIRE(status); });
+    }
+    meet(node.core, 2);
+    REQUIRE(node.core.hand_off());
+    node.pass(5min);
+    CHECK(node.offered.size() == 61);
 }
