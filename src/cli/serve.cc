@@ -49,8 +49,15 @@ Exit serve(const Invocation& invocation, const Console& console) {
         const bool usage = code == Errc::not_found || code == Errc::invalid_argument;
         return usage ? Exit::usage : Exit::failed;
     }
-    const auto reread = [&invocation]() -> Result<config::Config> {
-        FR_TRY_ASSIGN(const auto again, gather(invocation));
+    // A file that was read once has to be there: without it users, rights and TLS would fall to their defaults.
+    Invocation with_file = invocation;
+    const auto note_file = [&with_file](const config::Sources& read) {
+        if (!read.file_name.empty()) with_file.config_file = read.file_name;
+    };
+    note_file(*sources);
+    const auto reread = [&]() -> Result<config::Config> {
+        FR_TRY_ASSIGN(const auto again, gather(with_file));
+        note_file(again);
         return config::load(again);
     };
     const auto served = node::run(*config, reread);

@@ -196,6 +196,23 @@ def test_a_bad_file_changes_nothing():
         equal(node.request("DELETE", "/v2/b/b/manifests/v").status, 202, "deletes are on")
 
 
+def test_the_default_file_that_is_gone_changes_nothing():
+    """Nobody had named it, so its absence was no error: users, rights and TLS fell to their defaults."""
+    with Mesh(0) as mesh:
+        etc = os.path.join(mesh.root, "etc")
+        path = os.path.join(etc, "fastreg", "fastreg.toml")
+        os.makedirs(os.path.dirname(path))
+        write(path, 'read-only = true\n')
+        node = mesh.make()
+        node.start(under=["unshare", "--mount", "--propagation", "private", "sh", "-c",
+                          f'mount --bind {etc} /etc && exec "$@"', "sh"])
+        refused = node.request("POST", "/v2/a/blobs/uploads/").status
+        check(refused in (403, 405), f"the file is read: {refused}")
+        os.unlink(path)
+        check("config.not_reloaded" in hangup(node), "SIGHUP without it")
+        equal(node.request("POST", "/v2/a/blobs/uploads/").status, refused, "a push")
+
+
 def test_seeds_are_joined_and_forgotten():
     """A seed that is taken off the list is dialled no more; one that is put on it is joined at once. A node that is
     alone dials all its seeds in each turn, so turns are counted by a seed that stays."""
