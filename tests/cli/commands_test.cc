@@ -598,6 +598,12 @@ TEST_CASE("what standard output does not take is a failure of every command") {
     }
 }
 
+TEST_CASE("of two data directories the last one is meant, as for serve") {
+    // Behind a wrapper that names one, `leave --data-dir OTHER` had the wrong node leave.
+    const FakeNode fake(Script{{"GET /v1/peers", {json_reply(200, kPeers)}}});
+    CHECK(run_cli({"--data-dir", "/nonexistent", "peers", "--data-dir", fake.data_dir()}).code() == 0);
+}
+
 TEST_CASE("a relative data directory is named whole") {
     // What is pasted from a log or a question is read in another directory.
     std::array<char, 4096> here{};
