@@ -77,6 +77,7 @@ void Store::Impl::set_limits(const Options& options) {
     options_.min_free_bytes = options.min_free_bytes;
     options_.high_watermark = options.high_watermark;
     options_.low_watermark = options.low_watermark;
+    if (options_.backup_every != options.backup_every) backup_at_ = Instant{0};  // counted from the next tick
     options_.backup_every = options.backup_every;
     looked(free_bytes_, used, unwritten_bytes());
 }

@@ -78,6 +78,17 @@ TEST_CASE("meta.db is backed up while the node runs, when it has changed") {
     CHECK(keys_of(rig) == std::vector<std::string>{"a", "b"});
 }
 
+TEST_CASE("a shorter time between backups does not wait for the end of the longer one") {
+    Rig rig(false);
+    rig.open(every(24h));
+    rig.store->tick(at(1));
+    put_key(rig, "a");
+    rig.store->set_limits(every(60s));
+    rig.fs.start_trace();
+    for (const int seconds : {2, 63, 64}) rig.store->tick(at(seconds));
+    CHECK(backups_in(rig.fs.take_trace()) == 1);
+}
+
 TEST_CASE("a backup that fails leaves the one before, and is tried again") {
     // The moment of a full disk is the moment at which it may be needed.
     for (const int code : {EIO, ENOSPC}) {
