@@ -24,7 +24,7 @@ struct HalfOpen {
 };
 
 /// Strangers at many addresses who begin handshakes and end none would have members wait behind them. Then nobody
-/// waits for a while, and each newcomer pushes out the oldest.
+/// waits for a while, and each newcomer pushes out the oldest: of a host that has many, if there is one.
 class FloodWatch {
   public:
     /// A handshake failed, or yielded, while places were short.

@@ -34,14 +34,16 @@ Result<Endpoint> Reception::listen() {
 }
 
 Reception::Visitors::iterator Reception::first_to_yield() {
-    if (flood_.flooded(loop_.now())) return half_open_.begin();
-    return std::ranges::find_if(half_open_, [&, now = loop_.now()](const Visitor& visitor) {
+    const bool flooded = flood_.flooded(loop_.now());
+    const auto first = std::ranges::find_if(half_open_, [&, now = loop_.now()](const Visitor& visitor) {
         const HalfOpen one{.awaited = now - visitor.greeting->spoke_at(),
                            .said_hello = visitor.greeting->peer_said_hello(),
                            .of_its_host = of_host_.at(visitor.host),
                            .loopback = visitor.loopback};
-        return one.is_one_of_many() || (one.is_late(options_.handshake_timeout) && !visitor.greeting->has_unread());
+        if (one.is_one_of_many()) return true;
+        return !flooded && one.is_late(options_.handshake_timeout) && !visitor.greeting->has_unread();
     });
+    return first == half_open_.end() && flooded ? half_open_.begin() : first;
 }
 
 void Reception::turn_away(Visitors::iterator visitor, const std::string& why) {

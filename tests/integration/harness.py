@@ -296,11 +296,17 @@ class Mesh:
                       f"node {node.number} sees {alive} members alive", 20)
 
 
-def reach_from_elsewhere(mesh, node):
-    """Starts the node again on every address, and asks it from now on by one that is not loopback."""
+def own_address():
+    """One of this machine that is not loopback."""
     own = next((a for a in subprocess.run(["hostname", "-I"], capture_output=True, text=True, check=True).stdout.split()
                 if "." in a), None)
     check(own, "this machine has an address besides loopback")
+    return own
+
+
+def reach_from_elsewhere(mesh, node):
+    """Starts the node again on every address, and asks it from now on by one that is not loopback."""
+    own = own_address()
     node.stop()
     node.ready["http"] = "0.0.0.0:0"
     mesh.restart(node)

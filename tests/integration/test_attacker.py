@@ -5,13 +5,14 @@ import contextlib
 import http.client
 import json
 import os
+import select
 import socket
 import sys
 import threading
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from harness import MANIFEST, Mesh, check, digest_of, equal, run_cases, until  # noqa: E402
+from harness import MANIFEST, Mesh, check, digest_of, equal, own_address, run_cases, until  # noqa: E402
 
 HELLO, PROOF = 1, 2
 
@@ -401,6 +402,31 @@ def test_the_bit_for_tls_cannot_be_taken_out():
             check(sum(rig.links(n)["refused"] for n in (1, 2)) > refused, f"{which}: counted")
             rig.attacker.cut_all()
             rig.goes_on(f"stripped, {which}")
+
+
+def test_a_flood_from_one_host_pushes_out_only_its_own():
+    """After 200 of them the oldest handshake yielded, whoever's it was."""
+    with Mesh(1) as mesh, contextlib.ExitStack() as sockets:
+        host, port = mesh[1].ready["gossip"].rsplit(":", 1)
+
+        def dial(source):
+            return sockets.enter_context(socket.create_connection((host, int(port)), 30, (source, 0)))
+
+        def flood(count):
+            """Returns when the node has taken all of them."""
+            dialled = [dial(stranger) for _ in range(count)]
+            dialled[-260].recv(1)
+        stranger = own_address()
+
+        def keeps_its_place():
+            """False, too, where the machine was so slow that the two seconds of a handshake are over."""
+            with sockets:
+                flood(500)
+                watch = select.poll()
+                watch.register(dial("127.0.0.2"), select.POLLIN)
+                flood(300)
+                return not watch.poll(0)
+        check(any(keeps_its_place() for _ in range(3)), "a member's handshake outlives 300 younger ones of a stranger")
 
 
 def test_words_of_his_own():
