@@ -72,7 +72,8 @@ void Dial::try_next() {
                             .purposes = {},
                             .connect_timeout = setup_.connect_timeout,
                             .handshake_timeout = setup_.handshake_timeout,
-                            .in_line_until = loop_.now() + setup_.in_line},
+                            .in_line_until = loop_.now() + setup_.in_line,
+                            .expected = setup_.expected},
             [this](auto outcome) { on_greeted(std::move(outcome)); });
         return;
     }

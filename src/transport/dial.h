@@ -26,6 +26,7 @@ class Dial {
         Duration connect_timeout = 1500ms;
         Duration handshake_timeout = 2s;
         Duration in_line{};  // more, for both together
+        NodeId expected{};   // see Greeting::Setup
     };
     /// `on_done` is called once, on a later turn of the loop; the Dial may be destroyed from it, or
     /// earlier, which gives up in silence.

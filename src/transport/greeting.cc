@@ -208,7 +208,7 @@ bool Greeting::answer(const wire::Frame& frame) {
         end({!later, answers.error().what, handshake_.failure()});
         return false;
     }
-    if (!serves()) return false;
+    if (!serves() || !is_expected()) return false;
     for (const wire::Frame& one : *answers) {
         if (say(one)) continue;
         broke(errno);
@@ -230,6 +230,13 @@ bool Greeting::serves() {
                                   wire::kVersions}));
     end({true, "peer " + setup_.remote.str() + " dialled this port for " + wanted + ", which another port serves",
          wire::CloseCode::protocol});
+    return false;
+}
+
+bool Greeting::is_expected() {
+    const NodeId who = handshake_.heard().node_id;
+    if (!setup_.expected.known() || who == setup_.expected) return true;
+    end({false, setup_.remote.str() + " is now node " + who.brief() + ", not " + setup_.expected.brief()});
     return false;
 }
 

@@ -59,6 +59,7 @@ class Greeting final : public uv::PollHandler {
         Duration connect_timeout = 1500ms;
         Duration handshake_timeout = 2s;
         Instant in_line_until{};  // neither of the two begins to run before
+        NodeId expected{};        // if known: another node's Hello gets no Proof, which could be passed on to it
     };
     Greeting(uv::Loop& loop, Setup setup, OnDone on_done);
 
@@ -92,6 +93,8 @@ class Greeting final : public uv::PollHandler {
     [[nodiscard]] bool send_all(ByteView bytes);
     /// The port is for what the peer wants of it; ends the greeting otherwise, before anything is proven.
     [[nodiscard]] bool serves();
+    /// The same for Setup::expected.
+    [[nodiscard]] bool is_expected();
     void finish();
     void broke(int os_errno);
     void end(GreetError error);

@@ -126,6 +126,16 @@ TEST_CASE("another node at a known address is not taken for the one that was the
     CHECK(node.events.why.find("is now node") != std::string::npos);
 }
 
+TEST_CASE("who answers a dial in the name of another node gets no proof") {
+    // A stranger at a dead member's address passed the Hellos and the Proof on to any member, and had a link to it.
+    Node node(1);
+    HandServer server(node.loop);
+    node.transport->send(test::node(2), server.listener.address(), wire::Done{some_digest()});
+    REQUIRE(node.wait([&] { return server.accepted.size() == 1; }));
+    REQUIRE(identity(3).key);
+    CHECK_FALSE(server.accepted.front()->greet(identity(3), wire::Purpose::data, wire::Role::responder));
+}
+
 TEST_CASE("a peer that hangs up while what waited for it is sent loses the link, not the node") {
     // The link that breaks forgets what waits; the node once went on with the queue as it was before.
     // When the end comes is chance: with 2,000 messages most of the rounds meet it in their midst.

@@ -177,30 +177,26 @@ void Shard::ensure_dial(Peer& peer) {
 void Shard::dial(Peer& peer) {
     peer.dial = std::make_unique<Dial>(
         loop_, identity_,
-        Dial::Setup{peer.address, wire::Purpose::data, context_.options.connect_timeout,
-                    context_.options.handshake_timeout},
+        Dial::Setup{.address = peer.address,
+                    .purpose = wire::Purpose::data,
+                    .connect_timeout = context_.options.connect_timeout,
+                    .handshake_timeout = context_.options.handshake_timeout,
+                    .expected = peer.id},
         [this, id = peer.id](auto outcome) { on_dialled(id, std::move(outcome)); });
 }
 
 void Shard::on_dialled(NodeId id, tl::expected<Greeted, GreetError> outcome) {
     Peer& peer = peer_of(id);
     const auto done = std::move(peer.dial);  // ends with this call
-    std::string why;
-    if (outcome) {
-        const NodeId who = outcome->theirs.node_id;
-        if (who == id) return adopt(std::move(*outcome), true);
-        why = peer.address.str() + " is now node " + who.brief() + ", not " + id.brief();
-    } else {
-        why = outcome.error().why;
-        if (outcome.error().refused) refusals_.say(loop_.now(), peer.address.str(), outcome.error());
-    }
+    if (outcome) return adopt(std::move(*outcome), true);
+    if (outcome.error().refused) refusals_.say(loop_.now(), peer.address.str(), outcome.error());
     peer.retry = std::make_unique<uv::Timer>(loop_, [this, id] {
         Peer& again = peer_of(id);
         again.retry.reset();
         if (!again.fetches.empty() || !again.messages.empty()) ensure_dial(again);
     });
     peer.retry->set(kRetryAfter);
-    fail_waiting(peer, why);
+    fail_waiting(peer, outcome.error().why);
 }
 
 void Shard::fail_waiting(Peer& peer, const std::string& why) {
