@@ -7,6 +7,7 @@ namespace fastreg::transfer {
 namespace {
 
 constexpr Duration kNextTrial = 1s;
+constexpr Duration kStoodStill = 1s;  // behind a deadline
 
 Unanswered::PatienceWith patience_of(const Context& context) {
     return [&context](const NodeId& node) { return context.drop_after(node); };
@@ -15,6 +16,10 @@ Unanswered::PatienceWith patience_of(const Context& context) {
 }  // namespace
 
 void Transfer::Impl::judge_silence(Instant now, Outbox& out) {
+    if (now - kStoodStill >= next_silence()) {  // this node was silent: the answers may be waiting unread
+        for (const NodeId& node : context.waited_for) context.peer(node).on_pause(now);
+        context.unanswered.on_pause(now);
+    }
     for (const NodeId& node : context.unanswered.on_deadline(now, patience_of(context), out)) {
         context.peer(node).name_as_overdue(now);
     }

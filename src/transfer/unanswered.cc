@@ -22,6 +22,7 @@ void Unanswered::on_bytes(Instant now, const NodeId& from, RequestId request, st
             open.since = now;  // it waits for this node, or for its turn
         } else if (request == open.request) {
             open.got += n;
+            if (open.answered()) open.since = now;  // due now: a deadline long past says that this node stood still
         }
     }
 }

@@ -25,6 +25,10 @@ class Unanswered {
     void on_bytes(Instant now, const NodeId& from, RequestId request, std::uint64_t n);
     /// Any request has ended, however.
     void on_end(const NodeId& from, RequestId request);
+    /// This node has stood still: nobody is to blame for that time.
+    void on_pause(Instant now) {
+        for (auto& [node, open] : open_) open.since = now;
+    }
     void on_node_gone(const NodeId& node) { open_.erase(node); }
 
     /// Calls off those that were answered, and those that have had `patience`; returns the peers of the latter.

@@ -387,6 +387,20 @@ TEST_CASE("a node that stood still does not hold that against its sources") {
     CHECK(rig.all<Failed>().size() == 1);
 }
 
+TEST_CASE("a node that stood still blames nobody whom it was asking") {
+    // It dropped their links and called them silent for a minute, with their chunks in its sockets.
+    CoreRig rig;
+    rig.start();
+    rig.source(1);
+    REQUIRE_FALSE(rig.all<FetchChunk>().empty());
+    rig.now = rig.now + 5s;
+    rig.core.on_deadline(rig.now, rig.out);
+    CHECK(rig.all<DropLink>().empty());
+    CHECK_FALSE(rig.core.overdue(rig.now, node(1)));
+    rig.wait(5s);
+    CHECK(rig.core.overdue(rig.now, node(1)));  // now it is its own silence
+}
+
 TEST_CASE("a download tells whom it asked, what they said, how fast it is, and what it waits for") {
     // `fastreg why` is made of this: a word that is not true sends an operator to the wrong node.
     CoreRig rig;

@@ -102,6 +102,16 @@ TEST_CASE("two requests of each peer stay open, and none whose bytes have begun 
     CHECK(unanswered.on_deadline(now + 2s, two_seconds, out) == std::vector{node(1), node(2)});
 }
 
+TEST_CASE("a late answer sets no deadline in the past") {
+    // The core took that for a pause of its own, and excused every silent peer.
+    const Instant now{1'000'000'000};
+    Unanswered unanswered;
+    Outbox out;
+    unanswered.call_off(now, node(1), 1, 0, out);
+    unanswered.on_bytes(now + 1500ms, node(1), 1, 1024);
+    CHECK(unanswered.next_deadline(two_seconds) == now + 1500ms);
+}
+
 TEST_CASE("behind a full link between zones a request that is called off has as long as any other") {
     // Honest nodes there were called silent after 2 s.
     CoreRig rig;
