@@ -111,6 +111,8 @@ void Download::stop(Outbox& out) {
     stop_quietly(out);
     for (const auto& [node, neighbour] : swarm_.all()) {
         context_.send(out, node, wire::Done{digest_});
+        // A fetcher takes Done for "no offers, please", and would keep this node's place.
+        if (neighbour.first_hand) context_.send(out, node, wire::NotHere{0, digest_, true});
     }
 }
 

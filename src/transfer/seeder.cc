@@ -229,6 +229,18 @@ void Seeder::on_done(Instant now, const NodeId& from, const Digest& digest, Outb
     pump(now, digest, seed, out);
 }
 
+bool Seeder::on_not_here(Instant now, const NodeId& from, const Digest& digest, Outbox& out) {
+    const auto it = seeds_.find(digest);
+    if (it == seeds_.end()) return false;
+    Seed& seed = it->second;
+    const auto leech = seed.leeches.find(from);
+    if (leech == seed.leeches.end()) return false;
+    const bool said_done = leech->second.declined;
+    leave(seed, from, false);
+    pump(now, digest, seed, out);
+    return said_done;
+}
+
 void Seeder::on_node_gone(Instant now, const NodeId& node, Outbox& out) {
     for (auto& [digest, seed] : seeds_) {
         std::erase(seed.finished, node);

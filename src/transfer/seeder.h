@@ -43,6 +43,8 @@ class Seeder {
     void on_have(Instant now, const NodeId& from, const wire::Have& message, Outbox& out);
     /// It ended, or wants no offers, since it does not keep the blob.
     void on_done(Instant now, const NodeId& from, const Digest& digest, Outbox& out);
+    /// It has ended for sure. True if it had said Done before.
+    bool on_not_here(Instant now, const NodeId& from, const Digest& digest, Outbox& out);
     void on_node_gone(Instant now, const NodeId& node, Outbox& out);
     void on_blob_gone(const Digest& digest, Outbox& out);
     enum class Asked { freely, offered, elsewhere };

@@ -73,7 +73,10 @@ const Digest* Transfer::Impl::dispatch(Instant now, const NodeId& from, const wi
     }
     if (const auto* m = std::get_if<wire::NotHere>(&message)) {
         context.unanswered.on_end(from, m->request);
-        if (Download* d = find(m->digest)) d->on_not_here(now, from, *m, out);
+        const bool ended = m->request == 0 && seeder.on_not_here(now, from, m->digest, out);
+        Download* d = find(m->digest);
+        if (d != nullptr && ended) d->on_done(now, from, out);
+        if (d != nullptr && !ended) d->on_not_here(now, from, *m, out);
         return &m->digest;
     }
     if (const auto* m = std::get_if<wire::Interest>(&message)) {

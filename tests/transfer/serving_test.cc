@@ -137,6 +137,27 @@ TEST_CASE("who gets a blob from a registry offers it while more comes, and is a 
     CHECK(rig.said().offering);
 }
 
+TEST_CASE("nodes whose download has ended keep no place at a fetcher") {
+    // After a preheat was stopped, the next nodes were turned away, and fetched the blob a second time.
+    CoreRig leaver(64);
+    leaver.start();
+    leaver.core.on_holders(leaver.now, leaver.digest, {}, {{node(1), false}}, leaver.out);
+    Fetcher rig(false, 10);
+    rig.comes(0);
+    leaver.core.on_message(leaver.now, node(1), rig.said(), leaver.out);
+    leaver.out.clear();
+    leaver.core.cancel(leaver.now, leaver.digest, leaver.out);
+    for (unsigned n = 1; n <= 10; ++n) {
+        for (const auto& [to, done] : leaver.sent<wire::Done>()) rig.core.on_message(rig.now, node(n), done, rig.out);
+        for (const auto& [to, no] : leaver.sent<wire::NotHere>()) rig.core.on_message(rig.now, node(n), no, rig.out);
+    }
+    CHECK(rig.all<WrongHint>().empty());  // the directory has told nothing false
+    rig.out.clear();
+    rig.interest(11);
+    CHECK(rig.sent<wire::Busy>().empty());
+    CHECK_FALSE(rig.sent<wire::Map>().empty());
+}
+
 TEST_CASE("a fetcher offers as soon as a crowd has come, not only with the registry's next chunk") {
     // Those that came between two chunks all asked for what was there: 13 copies of two chunks left before the third.
     Fetcher rig(false, 0);
