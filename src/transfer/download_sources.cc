@@ -232,7 +232,7 @@ bool Download::has_source_of(Instant now, ChunkPicker::Range range) const {
     };
     return std::ranges::any_of(swarm_.all(), [&](const auto& entry) {
         const Peer* peer = context_.find_peer(entry.first);
-        if (peer != nullptr && (peer->on_probation() || peer->quarantined(now))) return false;
+        if (peer != nullptr && (peer->on_probation_after(since_) || peer->quarantined(now))) return false;
         return entry.second.answered && !only_words(entry.first, entry.second);
     });
 }

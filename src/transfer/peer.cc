@@ -63,6 +63,7 @@ Instant Peer::silent_since() const {
 void Peer::put_on_probation(Instant now, Duration until_next_trial) {
     if (probation_) name_as_silent(now);
     probation_ = true;
+    probation_at_ = now;
     moved_ = true;
     avoid(now + until_next_trial);
 }

@@ -65,6 +65,8 @@ class Peer {
     /// What was outstanding when the silence began was moved elsewhere already.
     [[nodiscard]] bool moved() const { return moved_; }
     [[nodiscard]] bool on_probation() const { return probation_; }
+    /// The same, by a silence that was found at `begin` or later.
+    [[nodiscard]] bool on_probation_after(Instant begin) const { return probation_ && probation_at_ >= begin; }
     /// Silent, and no full queue explains it: this is the second time running, or a few bytes of the chunk came. Its
     /// next byte ends that.
     void name_as_silent(Instant now) { silent_until_ = now + kToldFor; }
@@ -141,6 +143,7 @@ class Peer {
     Duration rtt_{};
     std::array<Duration, kSamples> samples_{};
     std::size_t sample_count_ = 0;
+    Instant probation_at_{};
     Instant silent_until_{};
     Instant overdue_until_{};
     Instant slow_until_{};

@@ -217,6 +217,20 @@ TEST_CASE("a peer that claims the whole blob and gives no links is waited for as
     CHECK(rig.all<Failed>()[0].error.code == Errc::unavailable);
 }
 
+TEST_CASE("a holder that was silent in an earlier download has its time to hash like any other") {
+    // Only a byte of a chunk made it a source again, and none is asked for without links.
+    CoreRig rig;
+    rig.start();
+    rig.source(1);
+    rig.wait(1s);
+    rig.core.cancel(rig.now, rig.digest, rig.out);
+    rig.wait(1h);
+    rig.start(false);
+    rig.source(1);
+    rig.wait(25s);
+    CHECK(rig.all<Failed>().empty());
+}
+
 TEST_CASE("a peer that tells of all chunks and does not answer for their links keeps no download alive") {
     CoreRig rig;
     rig.start(false);
