@@ -129,7 +129,8 @@ HttpAnswer::Step HttpAnswer::send_file(HttpStream& out,
     sent_ += moved;
     file_sent_ += moved;
     turn_left_ -= std::min(turn_left_, moved);
-    return Step::moved;  // also where it is less than was asked for: the client may have made room meanwhile
+    // A call into a full socket gathers its pages before it fails (docs/decisions/0064).
+    return moved < slice ? Step::blocked : Step::moved;
 }
 
 // Under TLS, and for files without a descriptor (a simulated disk).
