@@ -80,7 +80,7 @@ std::string Console::paint(std::string_view text, Style style) const {
 void Console::complain(std::string_view text) const { err << "fastreg: " << text << '\n'; }
 
 void Console::show_progress(std::string_view text) const {
-    if (progress) err << "\r\033[K" << fitted(text, progress_width()) << std::flush;
+    if (err_is_terminal) err << "\r\033[K" << fitted(text, progress_width()) << std::flush;
 }
 
 std::size_t Console::progress_width() const {
@@ -100,7 +100,7 @@ Console own_console() {
             .terminal = terminal,
             .height = height_of(STDOUT_FILENO),
             .descriptor = STDOUT_FILENO,
-            .progress = ::isatty(STDERR_FILENO) == 1,
+            .err_is_terminal = ::isatty(STDERR_FILENO) == 1,
             .err_descriptor = STDERR_FILENO};
 }
 

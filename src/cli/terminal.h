@@ -30,7 +30,7 @@ struct Console {
     bool terminal = false;
     int height = kUsualHeight;  // lines of `out`, where it is a terminal
     int descriptor = -1;        // of `out`, where it has one
-    bool progress = false;      // `err` is a terminal, wherever `out` goes
+    bool err_is_terminal = false;
     int err_descriptor = -1;
 
     static constexpr int kUsualHeight = 24;

@@ -120,7 +120,7 @@ FakeNode::~FakeNode() {
 Ran run_cli(const std::vector<std::string>& words, int width, bool terminal) {
     std::ostringstream out;
     std::ostringstream err;
-    const Console console{.out = out, .err = err, .width = width, .terminal = terminal, .progress = terminal};
+    const Console console{.out = out, .err = err, .width = width, .terminal = terminal, .err_is_terminal = terminal};
     Ran ran;
     ran.exit = run(words, console, Pace{1ms, 1ms});
     ran.out = out.str();
