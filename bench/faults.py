@@ -347,6 +347,7 @@ class Wrong(Fault):
 class Liar(Fault):
     """Behind bench/liar.py from the start."""
     PORT = 7947
+    with_a_copy = ("forge",)  # from the start: the word of a whole copy on the chain is taken at once
 
     def chosen(self):
         return {1 + self.mesh.count // 2}
@@ -371,7 +372,7 @@ class Liar(Fault):
             node.start()
             node.sees(len(self.nodes))
             work[number - 1] = [one._replace(url=node.url + urllib.parse.urlsplit(one.url).path) for one in work[number - 1]]
-            if kind == "forge":  # the word of a whole copy on the chain is taken at once
+            if kind in self.with_a_copy:
                 rig.run("curl", "-sSf", "-o", "/dev/null", work[number - 1][0].url, ns=node.ns)
 
     def retries(self):
@@ -451,7 +452,8 @@ class Trickle(Liar):
 
 
 class Withhold(Liar):
-    """One node gives all but the last chunk."""
+    """One node has the blob, and gives all but the last chunk."""
+    with_a_copy = ("withhold",)  # a downloader is seldom asked for that one
 
 
 class Forge(Liar):

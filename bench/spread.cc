@@ -1,6 +1,6 @@
 // A blob spreads over thousands of nodes in virtual time: the shipped transfer core of each, on the network of
-// tests/transfer/swarm_sim.h. Prints JSON for bench/spread: the seconds of every node, how many were done when, and how
-// many had which part of the blob.
+// tests/transfer/swarm_sim.h. Prints JSON for bench/spread: the seconds of every node; and for a hundred moments, how
+// many had which part of the blob, what the source had sent, and how much of the blob had left it.
 //
 //   spread NODES BYTES BYTES_PER_SECOND RTT_US SEED [CONDITION...]     the speed of each link, each way
 #include <unistd.h>
@@ -116,17 +116,23 @@ int main(int argc, char** argv) {
     const Instant begin = sim.now();
     const Duration step = options.blob_time * 5 / 4 / static_cast<std::int64_t>(kMoments);
     std::vector<std::vector<double>> parts;  // at each moment, the share of the nodes that have each part
+    std::vector<double> sent, out, had;      // then, in blobs: by the source; at any other node; at the mean one
     const bool watched = isatty(STDERR_FILENO) != 0;
     const auto look = [&] {
         std::vector<double> now(kParts, 0);
+        double chunks = 0;
         for (std::size_t node = 1; node <= options.nodes; ++node) {
             const ChunkMap& have = sim.have(node);
+            chunks += have.set_count();
             for (std::size_t part = 0; part < kParts; ++part) {
                 now[part] += have.has(static_cast<ChunkIndex>(part * options.chunks / kParts)) ? 1 : 0;
             }
         }
         for (double& share : now) share /= static_cast<double>(options.nodes);
         parts.push_back(std::move(now));
+        sent.push_back(sim.sent(0));
+        out.push_back(static_cast<double>(sim.spread()) / options.chunks);
+        had.push_back(chunks / static_cast<double>(options.nodes) / options.chunks);
         if (watched) std::fprintf(stderr, "\r%.1f s", seconds_of(sim.now() - begin));
     };
     sim.stop_when = [&] {
@@ -162,6 +168,9 @@ int main(int argc, char** argv) {
     print_silent(sim, honest);
     std::printf("\"dials\": %.1f,\n", static_cast<double>(sim.dials()) / static_cast<double>(options.nodes));
     print_list("took_s", took, ",");
+    print_list("sent", sent, ",");
+    print_list("out", out, ",");
+    print_list("had", had, ",");
     std::printf("\"step_s\": %.5f, \"parts\": [\n", seconds_of(step));
     for (std::size_t i = 0; i < parts.size(); ++i) {
         std::printf("%s[", i == 0 ? "" : ",\n");
