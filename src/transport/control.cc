@@ -7,6 +7,7 @@
 #include <map>
 #include <set>
 #include <tuple>
+#include <utility>
 
 #include "base/log.h"
 #include "base/rare_line.h"
@@ -188,16 +189,7 @@ struct ControlMesh::Impl final : ControlLinkOwner {
         if (outcome) {
             const NodeId who = outcome->theirs.node_id;
             ControlLink* link = add_link(std::move(*outcome), address);
-            if (!to.known() || to == who) {
-                for (wire::Frame& frame : done.frames) {
-                    if (!link->closed()) {
-                        link->push(std::move(frame));
-                    } else {
-                        send_failed(key, SendFailure::link_lost, "the link broke", std::move(frame));
-                    }
-                }
-                return;
-            }
+            if (!to.known() || to == who) return hand_over(key, done, *link);
             failure = SendFailure::refused;
             why = address.str() + " is now node " + who.brief() + ", not " + to.brief();
             later([this, expected = to, at = address, who] { handler->on_wrong_peer(expected, at, who); });
@@ -212,6 +204,19 @@ struct ControlMesh::Impl final : ControlLinkOwner {
         }
         for (wire::Frame& frame : done.frames) send_failed(key, failure, why, std::move(frame));
     }
+
+    void hand_over(const DialKey& key, Dialling& dialling, ControlLink& link) {
+        dialling.bytes = 0;
+        for (wire::Frame& frame : std::exchange(dialling.frames, {})) {
+            if (!link.closed()) {
+                link.push(std::move(frame));
+            } else {
+                send_failed(key, SendFailure::link_lost, "the link broke", std::move(frame));
+            }
+        }
+    }
+
+    static Side side_of(const DialKey& key) { return {std::get<NodeId>(key), std::get<wire::Purpose>(key)}; }
 
     ControlLink* add_link(Greeted greeted, const Endpoint& dialled) {
         auto made = std::make_unique<ControlLink>(
@@ -234,6 +239,10 @@ struct ControlMesh::Impl final : ControlLinkOwner {
             seeds[{dialled, side.second}] = side.first;
             retire_oldest(outbound, options.outbound_idle_max - (kept.contains(side.first) ? 0 : 1));
             outbound.insert(link);
+        }
+        // Later frames take this link. The dials go on: two that dial each other would else both hang up.
+        for (auto& [key, dialling] : dials) {
+            if (side_of(key) == side) hand_over(key, dialling, *link);
         }
         if (!dialled.empty()) handler->on_dialled(dialled);
         up.insert(side);
@@ -278,9 +287,9 @@ struct ControlMesh::Impl final : ControlLinkOwner {
         later([this, side] { bury(side); });
     }
 
-    [[nodiscard]] bool is_dialled(const Side& side) const {
+    [[nodiscard]] bool waits_for_dial(const Side& side) const {
         return std::ranges::any_of(dials, [&](const auto& entry) {
-            return Side(std::get<NodeId>(entry.first), std::get<wire::Purpose>(entry.first)) == side;
+            return side_of(entry.first) == side && !entry.second.frames.empty();
         });
     }
 
@@ -292,7 +301,7 @@ struct ControlMesh::Impl final : ControlLinkOwner {
         if (!found->second.empty()) return;
         links.erase(found);
         // Questions wait for the next link already; if that cannot be made, they are told so.
-        const bool redialled = side.second == wire::Purpose::directory && is_dialled(side);
+        const bool redialled = side.second == wire::Purpose::directory && waits_for_dial(side);
         if (up.erase(side) != 0 && !redialled) handler->on_link_down(side.first, side.second);
     }
 

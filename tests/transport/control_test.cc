@@ -287,6 +287,27 @@ TEST_CASE("frames waiting for a dial are bounded too") {
     CHECK(a.failed.front().failure == SendFailure::overflow);
 }
 
+TEST_CASE("frames that wait for a dial go first on a link that the peer makes meanwhile") {
+    // Later ones overtook them there, and they failed with the dial.
+    uv::Loop loop;
+    Member a(loop, 1);
+    Member b(loop, 2);
+    std::vector<uv::Fd> kept;
+    auto silent = uv::Listener::tcp(loop, {"127.0.0.1", 0}, {},
+                                    [&](uv::Fd fd, const Endpoint&) { kept.push_back(std::move(fd)); });
+    REQUIRE(silent);
+    a.mesh->send(b.id, silent->address(), Purpose::directory, frame(1));
+    a.on_any = [&](NodeId, const auto&) { a.mesh->send(b.id, silent->address(), Purpose::directory, frame(2)); };
+    b.mesh->send(a.id, a.address, Purpose::directory, frame(9));
+    REQUIRE(until(loop, [&] { return !b.frames.empty(); }));
+    REQUIRE(b.frames.front().second.request == 1);
+    REQUIRE(until(loop, [&] { return b.frames.size() == 2; }));
+    // The dial is still open, but nothing waits for it that would be told of its end.
+    b.mesh.reset();
+    CHECK(until(loop, [&] { return a.downs == 1; }));
+    CHECK(a.failed.empty());
+}
+
 TEST_CASE("two nodes that dial each other at once keep talking and neither goes down") {
     // Closing "the duplicate" on both sides at once is the classic flap.
     uv::Loop loop;
