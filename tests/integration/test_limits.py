@@ -174,6 +174,30 @@ def test_a_registry_has_a_limit_of_its_own():
             upstream.close()
 
 
+def test_ranges_at_a_node_that_does_not_fetch_keep_the_limit_of_their_registry():
+    """Under a `mesh-limit` they came at any speed. Under a `limit` the second one waited for all in front of it."""
+    for key in ("mesh-limit", "limit"):
+        with Mesh(0) as mesh:
+            upstream = Upstream(mesh)
+            try:
+                add_limited(mesh, 2, upstream, key, "2MB")
+                layer, step = os.urandom(40_000_000), 2_000_000
+                upstream.push_manifest("library/app", "v1", [layer])
+                path = f"/v2/library/app/blobs/{digest_of(layer)}"
+                for node in mesh.nodes:
+                    equal(node.get("/v2/library/app/manifests/v1").status, 200, "the manifest")
+                equal(mesh[1].get(path, Range="bytes=0-0").status, 206, "the first node fetches")
+                begin = time.monotonic()
+                for end in range(len(layer), len(layer) - 4 * step, -step):
+                    part = mesh[2].get(path, Range=f"bytes={end - step}-{end - 1}")
+                    check(part.body == layer[end - step:end], f"{key}: up to {end}")
+                    check(f"bytes {end - step}-{end - 1}/{len(layer)}" in upstream.parts, f"{key}: {upstream.parts}")
+                took = time.monotonic() - begin
+                check(took > 2, f"{key}: it took {took:.1f} s; the last may begin after 2.5")
+            finally:
+                upstream.close()
+
+
 def test_all_nodes_together_keep_the_limit_of_a_registry():
     """The line to the outside belongs to the site, however many nodes fetch."""
     with Mesh(0) as mesh:

@@ -351,12 +351,9 @@ std::optional<double> FirstHand::speed_of(const Digest& digest) {
     const Origin::Place* const place = places_->find(digest);
     if (place == nullptr) return std::nullopt;
     if (const double* const measured = speeds_.find(place->site)) return *measured;
-    const Pacer* const pacer = place->origin->pacer_with_share();
-    double guess = kRegistrySpeedGuess;
-    for (const std::uint64_t limit : {pacer == nullptr ? 0 : pacer->rate(), place->origin->mesh_limit().rate}) {
-        if (limit != 0) guess = std::min(guess, static_cast<double>(limit));
-    }
-    return guess;
+    const Pacer* const pacer = place->origin->usable_pacer();
+    if (pacer == nullptr || !pacer->limited()) return kRegistrySpeedGuess;
+    return std::min(kRegistrySpeedGuess, static_cast<double>(pacer->rate()));
 }
 
 OutsideFetch* FirstHand::fetch_of(const Turn& turn) const {

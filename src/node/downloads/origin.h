@@ -106,8 +106,9 @@ class Origin {
     [[nodiscard]] virtual MeshLimit mesh_limit() const { return {}; }
     /// This node's part of that from now on, in millionths.
     virtual void set_share(Instant, std::uint64_t) {}
-    /// pacer(), but none while this node has no share: it then says for how long nothing may come, which is no rate.
-    [[nodiscard]] virtual Pacer* pacer_with_share() { return pacer(); }
+    /// pacer(); but that lets nothing come while this node has no share, and only nodes that fetch a blob ask for one.
+    /// Meanwhile this is another, at the lower of the two limits.
+    [[nodiscard]] virtual Pacer* usable_pacer() { return pacer(); }
 };
 
 }  // namespace fastreg::node

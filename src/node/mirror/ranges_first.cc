@@ -1,6 +1,7 @@
 #include "node/mirror/ranges_first.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "base/grid.h"
@@ -11,10 +12,13 @@ namespace {
 constexpr std::size_t kRangesMax = 8;  // whole in memory
 constexpr std::size_t kRangesWaitingMax = 256;
 constexpr Duration kRangeAgain = 100ms;  // while another node fetches one of the same blob, or too much is owed
-/// Of download-limit. The rest of the blob keeps that used up, and a range is to come before it.
+/// Of a limit. The rest of the blob keeps that used up, and a range is to come before it.
 constexpr Duration kOwedMax = 500ms;
 
-Pacer* pacer_of(const Core& core) { return core.options().transfer_options.receiving.get(); }
+/// Of the registry, and download-limit; each may be none.
+std::array<Pacer*, 2> pacers_of(const Core& core, Origin& origin) {
+    return {origin.usable_pacer(), core.options().transfer_options.receiving.get()};
+}
 
 }  // namespace
 
@@ -44,10 +48,8 @@ void RangesFirst::ask(const Shared& wish) {
     core_.holders(wish->digest, [=, this](auto, const std::vector<directory::Holder>& holders) {
         const auto is_whole = [](const auto& holder) { return holder.kind != directory::HolderKind::partial; };
         if (std::ranges::any_of(holders, is_whole)) return leave("a member has it");
-        const Pacer* const pacer = wish->place.origin->pacer_with_share();
-        if (pacer != nullptr && !pacer->allows(core_.now())) return leave("the limit of this registry is used up");
-        const Pacer* const all = pacer_of(core_);
-        if (all != nullptr && !all->allows(core_.now() + kOwedMax)) {
+        for (const Pacer* const pacer : pacers_of(core_, *wish->place.origin)) {
+            if (pacer == nullptr || pacer->allows(core_.now() + kOwedMax)) continue;
             return core_.later(kRangeAgain, [=, this] { ask(wish); });
         }
         const ChunkGrid grid(wish->blob_size);
@@ -65,7 +67,7 @@ void RangesFirst::ask(const Shared& wish) {
 
 void RangesFirst::fetch(const Shared& wish, const directory::Terms& lease) {
     wish->place.origin->range(wish->place, wish->digest, wish->part, [=, this](Result<Bytes> bytes) {
-        for (Pacer* const pacer : {wish->place.origin->pacer_with_share(), pacer_of(core_)}) {
+        for (Pacer* const pacer : pacers_of(core_, *wish->place.origin)) {
             if (pacer != nullptr && bytes) pacer->pay(core_.now(), bytes->size());
         }
         core_.give_back_lease(wish->digest, {}, lease);

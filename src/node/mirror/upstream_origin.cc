@@ -218,6 +218,7 @@ UpstreamOrigin::~UpstreamOrigin() = default;
 
 void UpstreamOrigin::set_mesh_limit(std::string_view registry, std::uint64_t rate) {
     mesh_limit_ = {digest_of(HashAlg::sha256, as_bytes("rate of " + std::string(registry))), rate};
+    without_share_.set_rate(own_rate_ == 0 ? rate : std::min(rate, own_rate_));
     set_share(loop_.now(), 0);
 }
 

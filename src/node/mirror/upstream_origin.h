@@ -39,8 +39,8 @@ class UpstreamOrigin final : public Origin {
     [[nodiscard]] Pacer* pacer() override { return &pacer_; }
     [[nodiscard]] MeshLimit mesh_limit() const override { return mesh_limit_; }
     void set_share(Instant now, std::uint64_t share) override;
-    [[nodiscard]] Pacer* pacer_with_share() override {
-        return mesh_limit_.rate == 0 || share_ != 0 ? &pacer_ : nullptr;
+    [[nodiscard]] Pacer* usable_pacer() override {
+        return mesh_limit_.rate == 0 || share_ != 0 ? &pacer_ : &without_share_;
     }
 
   private:
@@ -58,6 +58,7 @@ class UpstreamOrigin final : public Origin {
     bool heads_tell_ = false;  // it answered HEAD of a manifest with 200
     Instant rests_until_{};
     Pacer pacer_;
+    Pacer without_share_;
     const std::uint64_t own_rate_;
     unsigned connections_ = 1;  // for one blob
     std::shared_ptr<AheadMemory> ahead_;
