@@ -32,9 +32,9 @@ void print_list(const char* name, const std::vector<double>& values, const char*
     std::printf("]%s\n", behind);
 }
 
-/// bench/spread_faults has them in words.
-constexpr std::string_view kConditions[] = {"slow", "unequal", "deaths",  "stops", "churn",
-                                            "full", "liars",   "fetcher", "zones", "thin"};
+/// bench/spread_faults has them in words. "registry": node 0 gets the blob from one, at the speed of a link.
+constexpr std::string_view kConditions[] = {"slow",  "unequal", "deaths", "stops", "churn",   "full",
+                                            "liars", "fetcher", "zones",  "thin",  "registry"};
 using Conditions = std::set<std::string_view>;
 
 /// What is wrong with this node under these conditions; `after`: some time between the start and the end.
@@ -91,7 +91,7 @@ int main(int argc, char** argv) {
     options.rack = kRack;
     options.rtt = std::chrono::microseconds(std::strtol(argv[4], nullptr, 10));
     options.seed = std::strtoul(argv[5], nullptr, 10);
-    if (conditions.contains("fetcher")) options.registry = 1;
+    if (conditions.contains("registry") || conditions.contains("fetcher")) options.registry = 1;
     if (conditions.contains("zones") || conditions.contains("thin")) options.zones = 2;
     options.zone_link = conditions.contains("thin") ? 0.5 : 4;
     SwarmSim sim(options);
