@@ -80,6 +80,7 @@ void ChainTrust::on_links(const NodeId& giver, bool authority, std::size_t offse
     if (authority && !claim->authority) {
         claim->authority = true;
         claim->links.clear();  // these it had only heard itself; now it vouches for all, from the start
+        claim->compared = 0;
     }
     if (offset > claim->links.size() || offset % link_ != 0 || links.size() % link_ != 0) return;
     const ByteView said = ByteView(claim->links).subspan(offset);  // unasked, while the question was on its way
@@ -97,7 +98,7 @@ void ChainTrust::on_withdrawn(const NodeId& giver) {
 
 void ChainTrust::make_room(const std::function<bool(const NodeId&)>& may_tell_more) {
     std::erase_if(claims_, [&](const Claim& claim) {
-        return starts_with(adopted_, claim.links) && !may_tell_more(claim.giver);
+        return agreed(claim) == claim.links.size() && !may_tell_more(claim.giver);
     });
 }
 
@@ -167,8 +168,13 @@ void ChainTrust::drop(const std::map<NodeId, bool>& caught) {
 void ChainTrust::give_up(const std::map<NodeId, bool>& caught) {
     for (const auto& [giver, authority] : caught) caught_[giver] |= authority;
     std::erase_if(claims_, [&](const Claim& claim) { return caught.contains(claim.giver); });
+    keep_own_links();
+}
+
+void ChainTrust::keep_own_links() {
     givers_.clear();
     adopted_.resize(own_size_);
+    for (Claim& claim : claims_) claim.compared = 0;
     ++generation_;
 }
 
@@ -177,8 +183,16 @@ bool ChainTrust::may_give(const NodeId& giver, bool authority) const {
     return hears_ && (caught == caught_.end() || (authority && !caught->second));
 }
 
-std::optional<ChainTrust::LinksAt> ChainTrust::parting(ByteView other) const {
-    const std::size_t at = common_prefix(other, adopted_, 0) / link_ * link_;
+std::size_t ChainTrust::agreed(const Claim& claim) const {
+    return common_prefix(claim.links, adopted_, claim.compared);
+}
+
+void ChainTrust::compare_claims() {
+    for (Claim& claim : claims_) claim.compared = agreed(claim);
+}
+
+std::optional<ChainTrust::LinksAt> ChainTrust::parting(ByteView other, std::size_t compared) const {
+    const std::size_t at = common_prefix(other, adopted_, compared) / link_ * link_;
     if (at == std::min(other.size(), adopted_.size())) return {};
     const ByteView link = other.subspan(at, link_);
     return LinksAt{at, Bytes(link.begin(), link.end())};
@@ -188,7 +202,7 @@ ChainTrust::Objection ChainTrust::objection() const {
     Objection strongest = Objection::none;
     std::vector<LinksAt> heard;
     for (const Claim& claim : claims_) {
-        const auto parts = parting(claim.links);
+        const auto parts = parting(claim.links, claim.compared);
         if (!parts || parts->first < own_size_) continue;
         if (claim.authority) return Objection::authority;
         const bool second = std::ranges::find(heard, *parts) != heard.end();
@@ -200,20 +214,18 @@ ChainTrust::Objection ChainTrust::objection() const {
 
 bool ChainTrust::objects(const NodeId& giver) const {
     const auto claim = std::ranges::find(claims_, giver, &Claim::giver);
-    return claim != claims_.end() && parting(claim->links);
+    return claim != claims_.end() && parting(claim->links, claim->compared);
 }
 
 void ChainTrust::leave(ByteView old_links) {
-    left_ = parting(old_links);
+    left_ = parting(old_links, 0);
     std::erase_if(claims_, [&](const Claim& claim) { return refuted(claim); });
 }
 
 void ChainTrust::set_aside() {
-    std::erase_if(claims_, [&](const Claim& claim) { return starts_with(claim.links, adopted_); });
+    std::erase_if(claims_, [&](const Claim& claim) { return has_all_adopted(claim); });
     winner_.reset();
-    givers_.clear();
-    adopted_.resize(own_size_);
-    ++generation_;
+    keep_own_links();
     adopt();
 }
 
@@ -234,11 +246,12 @@ bool ChainTrust::same_links(ByteView old_links, ChunkIndex chunk) const {
 }
 
 void ChainTrust::adopt() {
+    compare_claims();
     if (whole()) return;
     for (bool grew = true; grew && !whole();) {
         grew = false;
         for (const Claim& a : claims_) {
-            if (a.links.size() <= adopted_.size() || !starts_with(a.links, adopted_)) continue;
+            if (a.links.size() <= adopted_.size() || !has_all_adopted(a)) continue;
             if (a.authority || a.giver == winner_) {
                 givers_[a.giver] = a.authority;
                 extend(a.links);
@@ -246,13 +259,12 @@ void ChainTrust::adopt() {
                 break;
             }
             for (const Claim& b : claims_) {
-                if (&a == &b || !starts_with(b.links, adopted_)) continue;
-                std::size_t agreed = common_prefix(a.links, b.links, adopted_.size());
-                agreed -= agreed % link_;
-                if (agreed <= adopted_.size()) continue;
+                if (&a == &b || !has_all_adopted(b)) continue;
+                const std::size_t of_both = common_prefix(a.links, b.links, adopted_.size()) / link_ * link_;
+                if (of_both <= adopted_.size()) continue;
                 givers_.try_emplace(a.giver, false);
                 givers_.try_emplace(b.giver, b.authority);
-                extend(ByteView(a.links).first(agreed));
+                extend(ByteView(a.links).first(of_both));
                 grew = true;
                 break;
             }
@@ -265,6 +277,7 @@ void ChainTrust::adopt() {
 void ChainTrust::extend(ByteView links) {
     adopted_.insert(adopted_.end(), links.begin() + static_cast<std::ptrdiff_t>(adopted_.size()),
                     links.end());
+    compare_claims();
 }
 
 void ChainTrust::forget_objections() {

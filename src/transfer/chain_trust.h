@@ -96,6 +96,9 @@ class ChainTrust {
         NodeId giver;
         bool authority = false;
         Bytes links;
+        /// At least so many bytes of them are the adopted ones. While a chain grows, claims are looked at after every
+        /// event, and that of 100 GB has 760 KB.
+        std::size_t compared = 0;
     };
     using LinksAt = std::pair<std::size_t, Bytes>;  // by their offset
     static constexpr std::size_t kClaimsMax = 4;
@@ -103,8 +106,13 @@ class ChainTrust {
 
     void give_up(const std::map<NodeId, bool>& caught);
     [[nodiscard]] bool refuted(const Claim& claim) const;
-    /// Its first link that is not the adopted one.
-    [[nodiscard]] std::optional<LinksAt> parting(ByteView other) const;
+    /// Bytes at its start that are the adopted ones.
+    [[nodiscard]] std::size_t agreed(const Claim& claim) const;
+    [[nodiscard]] bool has_all_adopted(const Claim& claim) const { return agreed(claim) == adopted_.size(); }
+    /// Its first link that is not the adopted one, behind the `compared` bytes that are.
+    [[nodiscard]] std::optional<LinksAt> parting(ByteView other, std::size_t compared) const;
+    void compare_claims();
+    void keep_own_links();
     void adopt();
     void append_own(ByteView end_link);
     void extend(ByteView links);

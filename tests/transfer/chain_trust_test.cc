@@ -150,6 +150,28 @@ TEST_CASE("links that a node had only heard are not its own word once it has the
     CHECK(std::ranges::equal(trust.links(), links_of()));
 }
 
+TEST_CASE("what was compared with a chain that grows is compared anew with the next one") {
+    // Claims are not compared from their first link after each event: that took 1.5 ms for each chunk of 20 GB.
+    const Bytes truth = links_of(), forged = links_of(3);
+    ChainTrust trust(HashAlg::sha256, kGrid);
+    trust.on_links(giver(1), true, 0, part(forged, 0, 5));
+    trust.on_links(giver(2), false, 0, part(forged, 0, 5));
+    trust.on_links(giver(3), true, 0, part(truth, 0, 6));
+    CHECK_FALSE(trust.objects(giver(2)));
+    CHECK(trust.objects(giver(3)));
+    SUBCASE("the adopted links change") {
+        trust.drop({{giver(1), true}});
+        CHECK(trust.usable_end() == 6);
+        CHECK(trust.objects(giver(2)));
+        CHECK_FALSE(trust.objects(giver(3)));
+    }
+    SUBCASE("a claim does") {
+        trust.on_links(giver(2), true, 0, part(truth, 0, 7));
+        CHECK(trust.objects(giver(2)));
+        CHECK(trust.usable_end() == 5);
+    }
+}
+
 TEST_CASE("many voices take no more room than a few") {
     // Claims are up to 16 MiB each.
     ChainTrust trust(HashAlg::sha256, kGrid);
