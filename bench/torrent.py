@@ -3,8 +3,8 @@
     /usr/bin/python3 torrent.py FOLDER FILE.torrent ADDRESS PORT PEER...
 
 Says "ready" when it listens, begins at the next line of its input, says "done" when it has every byte, and gives to
-others until its input ends. The settings are those that were quickest here: one unchoked slot for everybody, no
-encryption, no uTP, long request queues, first pieces spread by the seed.
+others until its input ends. Beside the defaults: eight unchoked slots, chosen anew each second; no encryption, no uTP;
+long request queues, and short send buffers.
 """
 import os
 import sys
