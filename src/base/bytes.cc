@@ -2,8 +2,16 @@
 
 #include <array>
 #include <cstdio>
+#include <cstring>
+
+#include "base/result.h"
 
 namespace fastreg {
+
+void copy_bytes(ByteView from, std::span<std::byte> to) {
+    FR_ASSERT(from.size() <= to.size());
+    if (!from.empty()) std::memcpy(to.data(), from.data(), from.size());
+}
 
 std::string to_hex(ByteView bytes) {
     static constexpr char kDigits[] = "0123456789abcdef";

@@ -21,6 +21,10 @@ using ByteView = std::span<const std::byte>;
     return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
 }
 
+/// To the start of `to`, which is large enough and does not overlap. For payload: GCC 12 makes a loop over single bytes
+/// of std::ranges::copy between such spans, at 1.2 GB/s.
+void copy_bytes(ByteView from, std::span<std::byte> to);
+
 /// Lower-case hexadecimal, two characters a byte.
 [[nodiscard]] std::string to_hex(ByteView bytes);
 /// Accepts lower case only, and exactly `out.size() * 2` characters.

@@ -130,7 +130,7 @@ std::optional<PartialOps::Landed> PartialOps::try_only(ChunkLanding& landing, st
     }
     landing.trial_bytes_.set_filled(offset + data.size());
     const auto copy = landing.trial_bytes_.filled().subspan(offset);
-    std::ranges::copy(data, copy.begin());
+    copy_bytes(data, copy);
     landing.hasher_.update(copy);
     if (landing.hasher_.fed() < whole) return std::nullopt;
     return end(landing, landing.hasher_.holds(landing.end_) ? ChunkOutcome::stored : ChunkOutcome::bad_link, false);

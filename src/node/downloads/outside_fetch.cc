@@ -105,7 +105,7 @@ bool OutsideFetch::on_kept(ByteView bytes) {
         const std::uint64_t chunk_left = grid().size_of(chunk_) - at_ - filling_.size();
         const std::size_t part =
             std::min<std::uint64_t>({bytes.size(), filling_.room().size() - filling_.size(), chunk_left});
-        std::ranges::copy(bytes.first(part), filling_.room().begin() + static_cast<std::ptrdiff_t>(filling_.size()));
+        copy_bytes(bytes.first(part), filling_.room().subspan(filling_.size()));
         filling_.set_filled(filling_.size() + part);
         bytes = bytes.subspan(part);
         if (part == chunk_left || filling_.size() == filling_.room().size()) take_block();

@@ -53,7 +53,7 @@ class WideFetch::Line final : public StretchReceiver {
 
   private:
     bool keep(ByteView bytes) {
-        std::ranges::copy(bytes, kept.room().begin() + static_cast<std::ptrdiff_t>(kept.size()));
+        copy_bytes(bytes, kept.room().subspan(kept.size()));
         kept.set_filled(kept.size() + bytes.size());
         return owner_.receiver_.on_skipped(bytes.size());
     }
