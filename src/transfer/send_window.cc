@@ -12,6 +12,7 @@ constexpr std::size_t kWindowFrom = 3;  // downloaders: fewer reach the bound wi
 constexpr std::uint64_t kStretch = 32;  // chunks: four times what the sockets of all slots take at once
 constexpr unsigned kQuickInARow = 16;   // chunks: more than the burst of a shaper lets through
 constexpr Duration kLately = 1s;
+constexpr double kFillsLink = 2.0 / 3;  // of its speed
 
 double speed_of(std::uint64_t bytes, Duration took) {
     return static_cast<double>(bytes) / seconds_of(std::max<Duration>(took, 1us));
@@ -23,7 +24,15 @@ void SendWindow::on_asked(Instant now, std::size_t downloaders) {
     if (downloaders >= kWindowFrom) crowd_until_ = now + kLately;
 }
 
-void SendWindow::on_registry_bytes(Instant now) { registry_until_ = now + kLately; }
+void SendWindow::on_registry_bytes(Instant now, std::uint64_t bytes) {
+    Stretch& stretch = from_registry_;
+    const bool after_pause = now >= stretch.last + kLately;
+    stretch.last = now;
+    stretch.bytes += bytes;
+    if (!after_pause && now < stretch.since + kLately) return;
+    registry_fills_link_ = after_pause || speed_of(stretch.bytes, now - stretch.since) >= kFillsLink * fastest_;
+    stretch = {.since = now, .last = now};
+}
 
 void SendWindow::on_served(Instant now, std::uint64_t bytes) { measure(served_, now, bytes); }
 
@@ -49,7 +58,8 @@ void SendWindow::on_served_by_window(std::uint64_t bytes, Duration took) {
 }
 
 std::optional<std::uint32_t> SendWindow::rate(Instant now, std::uint64_t length) const {
-    if (fastest_ >= kFast || now >= crowd_until_ || now < registry_until_ || length > kShortUpTo) return {};
+    const bool behind_registry = registry_fills_link_ && now < from_registry_.last + kLately;
+    if (fastest_ >= kFast || now >= crowd_until_ || behind_registry || length > kShortUpTo) return {};
     return static_cast<std::uint32_t>(fastest_);
 }
 

@@ -16,8 +16,9 @@ class SendWindow {
   public:
     /// A chunk was asked for, of a blob that so many download: neighbours, and this node.
     void on_asked(Instant now, std::size_t downloaders);
-    /// A registry sends to this node. Acknowledgements queue behind that, and a window would leave the uplink idle.
-    void on_registry_bytes(Instant now);
+    /// A chunk has come from a registry. Where those fill the downlink, acknowledgements queue behind them, and a
+    /// window would leave the uplink idle. Not so at one of several nodes that share the registry's link (0065).
+    void on_registry_bytes(Instant now, std::uint64_t bytes);
     /// The socket has taken the last of a chunk's `bytes`.
     void on_served(Instant now, std::uint64_t bytes);
     /// The same, besides, of one that had a window: then the time is that of the link, not of a buffer.
@@ -47,7 +48,8 @@ class SendWindow {
     Stretch received_;
     unsigned quick_ = 0;  // chunks in a row
     Instant crowd_until_{};
-    Instant registry_until_{};
+    Stretch from_registry_;
+    bool registry_fills_link_ = false;  // or may, while that is not measured
 };
 
 }  // namespace fastreg::transfer

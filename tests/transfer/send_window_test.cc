@@ -28,8 +28,33 @@ TEST_CASE("there is a window in a crowd alone, for small chunks, and not beside 
     CHECK(sender.in_a_crowd() == 0U);
     CHECK_FALSE(sender.window.rate(sender.now, 4 * kChunkSizeMin));
     CHECK_FALSE(sender.window.rate(sender.now + 1s, kChunkSizeMin));
-    sender.window.on_registry_bytes(sender.now);
+    sender.window.on_registry_bytes(sender.now, kChunkSizeMin);
     CHECK_FALSE(sender.in_a_crowd());
+}
+
+TEST_CASE("a node that fetches one layer of several has a window, though a registry sends to it") {
+    // Without one its requests waited in its own uplink, and it was the last to have the image.
+    Sender sender;
+    const auto fetches = [&](int chunks, Duration each) {
+        for (int i = 0; i < chunks; ++i) sender.window.on_registry_bytes(sender.now = sender.now + each, kChunkSizeMin);
+    };
+    SUBCASE("not while its link is not measured") {
+        fetches(20, 200ms);
+        CHECK_FALSE(sender.in_a_crowd());
+    }
+    SUBCASE("until it has most of the registry's link, or begins anew") {
+        sender.serves(65, 50ms);
+        fetches(3, 200ms);
+        CHECK_FALSE(sender.in_a_crowd());
+        fetches(5, 200ms);
+        CHECK(sender.in_a_crowd());
+        fetches(40, 60ms);
+        CHECK_FALSE(sender.in_a_crowd());
+        fetches(12, 200ms);
+        CHECK(sender.in_a_crowd());
+        fetches(1, 2s);
+        CHECK_FALSE(sender.in_a_crowd());
+    }
 }
 
 TEST_CASE("windows have to keep up the most that the link has carried") {
