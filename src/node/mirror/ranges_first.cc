@@ -1,7 +1,6 @@
 #include "node/mirror/ranges_first.h"
 
 #include <algorithm>
-#include <array>
 #include <utility>
 
 #include "base/grid.h"
@@ -12,13 +11,10 @@ namespace {
 constexpr std::size_t kRangesMax = 8;  // whole in memory
 constexpr std::size_t kRangesWaitingMax = 256;
 constexpr Duration kRangeAgain = 100ms;  // while another node fetches one of the same blob, or too much is owed
-/// Of a limit. The rest of the blob keeps that used up, and a range is to come before it.
+/// Of download-limit. The rest of the blob keeps that used up, and a range is to come before it.
 constexpr Duration kOwedMax = 500ms;
 
-/// Of the registry, and download-limit; each may be none.
-std::array<Pacer*, 2> pacers_of(const Core& core, Origin& origin) {
-    return {origin.usable_pacer(), core.options().transfer_options.receiving.get()};
-}
+Pacer* pacer_of(const Core& core) { return core.options().transfer_options.receiving.get(); }
 
 }  // namespace
 
@@ -48,8 +44,12 @@ void RangesFirst::ask(const Shared& wish) {
     core_.holders(wish->digest, [=, this](auto, const std::vector<directory::Holder>& holders) {
         const auto is_whole = [](const auto& holder) { return holder.kind != directory::HolderKind::partial; };
         if (std::ranges::any_of(holders, is_whole)) return leave("a member has it");
-        for (const Pacer* const pacer : pacers_of(core_, *wish->place.origin)) {
-            if (pacer == nullptr || pacer->allows(core_.now() + kOwedMax)) continue;
+        const Pacer* const own = wish->place.origin->usable_pacer();
+        const bool used_up = own != nullptr && !own->allows(core_.now());
+        // By whole blobs, for which other nodes wait: a reader of ranges could take all of it from them.
+        if (used_up && core_.now() >= paid_until_[own]) return leave("the limit of this registry is used up");
+        const Pacer* const all = pacer_of(core_);
+        if (used_up || (all != nullptr && !all->allows(core_.now() + kOwedMax))) {
             return core_.later(kRangeAgain, [=, this] { ask(wish); });
         }
         const ChunkGrid grid(wish->blob_size);
@@ -67,9 +67,11 @@ void RangesFirst::ask(const Shared& wish) {
 
 void RangesFirst::fetch(const Shared& wish, const directory::Terms& lease) {
     wish->place.origin->range(wish->place, wish->digest, wish->part, [=, this](Result<Bytes> bytes) {
-        for (Pacer* const pacer : pacers_of(core_, *wish->place.origin)) {
+        Pacer* const own = wish->place.origin->usable_pacer();
+        for (Pacer* const pacer : {own, pacer_of(core_)}) {
             if (pacer != nullptr && bytes) pacer->pay(core_.now(), bytes->size());
         }
+        if (own != nullptr) paid_until_[own] = own->ready();
         core_.give_back_lease(wish->digest, {}, lease);
         end(wish, std::move(bytes));
     });

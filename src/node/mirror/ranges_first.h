@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <memory>
 #include <set>
 
@@ -43,6 +44,7 @@ class RangesFirst {
     const Duration patience_;
     std::deque<Shared> waiting_;
     std::set<Digest> begun_;  // blobs of which one is under way
+    std::map<const Pacer*, Instant> paid_until_;  // the last range, by the limit of its registry
 };
 
 }  // namespace fastreg::node
