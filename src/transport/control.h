@@ -87,7 +87,7 @@ class ControlMesh {
 
     /// Uses an open link to `to` for this purpose, in either direction, else dials `address` (numeric or
     /// a DNS name, its addresses in turn). With an unknown `to` (a seed) whoever answers there is
-    /// meant. In order with earlier frames to the same node and purpose.
+    /// meant. In order with earlier frames to the same node, address and purpose, but for those of on_link_up().
     void send(NodeId to, const Endpoint& address, wire::Purpose purpose, wire::Frame frame);
 
     /// These nodes' links are not closed for being idle. Replaces the earlier list; dials nobody.
