@@ -9,7 +9,7 @@ import time
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from harness import PATIENCE, Mesh, check, digest_of, equal, run_cases, until  # noqa: E402
 from test_endings import metric  # noqa: E402
-from upstream import Upstream  # noqa: E402
+from upstream import Upstream, ranges_keep_2_mb_a_second  # noqa: E402
 
 MIB = 1 << 20
 RATE = 16 * MIB
@@ -181,19 +181,13 @@ def test_ranges_at_a_node_that_does_not_fetch_keep_the_limit_of_their_registry()
             upstream = Upstream(mesh)
             try:
                 add_limited(mesh, 2, upstream, key, "2MB")
-                layer, step = os.urandom(40_000_000), 2_000_000
+                layer = os.urandom(40_000_000)
                 upstream.push_manifest("library/app", "v1", [layer])
                 path = f"/v2/library/app/blobs/{digest_of(layer)}"
                 for node in mesh.nodes:
                     equal(node.get("/v2/library/app/manifests/v1").status, 200, "the manifest")
                 equal(mesh[1].get(path, Range="bytes=0-0").status, 206, "the first node fetches")
-                begin = time.monotonic()
-                for end in range(len(layer), len(layer) - 4 * step, -step):
-                    part = mesh[2].get(path, Range=f"bytes={end - step}-{end - 1}")
-                    check(part.body == layer[end - step:end], f"{key}: up to {end}")
-                    check(f"bytes {end - step}-{end - 1}/{len(layer)}" in upstream.parts, f"{key}: {upstream.parts}")
-                took = time.monotonic() - begin
-                check(took > 2, f"{key}: it took {took:.1f} s; the last may begin after 2.5")
+                ranges_keep_2_mb_a_second(mesh[2], upstream, layer, path, key)
             finally:
                 upstream.close()
 

@@ -12,7 +12,7 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from harness import MANIFEST, Mesh, check, digest_of, equal, parts_of_multipart, run_cases, until  # noqa: E402
-from upstream import Upstream, at_once, mirrored, once, pull  # noqa: E402
+from upstream import Upstream, at_once, mirrored, once, pull, ranges_keep_2_mb_a_second  # noqa: E402
 
 INDEX = "application/vnd.oci.image.index.v1+json"
 
@@ -465,13 +465,7 @@ def test_ranges_keep_the_download_limit():
     """Who read a cold layer from its end had all of it at the registry's speed."""
     with mirrored(1, "--download-limit", "2MB") as (mesh, upstream):
         layer, path = cold_layer(mesh[1], upstream)
-        begin, step = time.monotonic(), 2_000_000
-        for end in range(len(layer), len(layer) - 4 * step, -step):
-            part = mesh[1].get(path, Range=f"bytes={end - step}-{end - 1}")
-            check(part.body == layer[end - step:end], f"up to {end}")
-            check(f"bytes {end - step}-{end - 1}/{len(layer)}" in upstream.parts, f"before the rest: {upstream.parts}")
-        took = time.monotonic() - begin
-        check(took > 2, f"it took {took:.1f} s; the last may begin after 2.5")
+        ranges_keep_2_mb_a_second(mesh[1], upstream, layer, path, "download-limit")
 
 
 def test_a_range_that_the_fetcher_has_passed_comes_from_it():

@@ -278,6 +278,18 @@ def once(upstream, digests):
         check(times == 1, f"{digest} was fetched {times} times: {upstream.asked}")
 
 
+def ranges_keep_2_mb_a_second(node, upstream, layer, path, limit):
+    """Four ranges from the end of a cold layer: each comes before the rest, none sooner than `limit` allows."""
+    begin, step = time.monotonic(), 2_000_000
+    for end in range(len(layer), len(layer) - 4 * step, -step):
+        part = node.get(path, Range=f"bytes={end - step}-{end - 1}")
+        check(part.body == layer[end - step:end], f"{limit}: up to {end}")
+        check(f"bytes {end - step}-{end - 1}/{len(layer)}" in upstream.parts,
+              f"{limit}: before the rest: {upstream.parts}")
+    took = time.monotonic() - begin
+    check(took > 2, f"{limit}: it took {took:.1f} s; the last may begin after 2.5")
+
+
 @contextlib.contextmanager
 def mirrored(count, *flags, own=()):
     """(nodes, the registry that they mirror); `own`: more flags of the first node."""

@@ -44,7 +44,7 @@ class RangesFirst {
     const Duration patience_;
     std::deque<Shared> waiting_;
     std::set<Digest> begun_;  // blobs of which one is under way
-    std::map<const Pacer*, Instant> paid_until_;  // the last range, by the limit of its registry
+    std::map<const Pacer*, Instant> paid_until_;  // when a limit has made up for the last range under it
 };
 
 }  // namespace fastreg::node
