@@ -129,6 +129,13 @@ bool FirstCopies::taken_after(ChunkIndex chunk, Instant when) const {
     return std::ranges::any_of(watched_, [&](const Taken& taken) { return taken.chunk == chunk && taken.at > when; });
 }
 
+std::optional<Instant> FirstCopies::first_of_two(ChunkIndex chunk) const {
+    if (copies_[chunk] != 2) return {};
+    const auto taken = std::ranges::find(watched_, chunk, &Taken::chunk);
+    if (taken == watched_.end()) return {};
+    return taken->at;
+}
+
 std::optional<Instant> FirstCopies::last_taken() const {
     if (watched_.empty()) return {};
     return watched_.back().at;

@@ -54,6 +54,8 @@ class FirstCopies {
     [[nodiscard]] bool all_given() const { return given_.full(); }
     [[nodiscard]] unsigned copies(ChunkIndex chunk) const { return copies_[chunk]; }
     [[nodiscard]] bool taken_after(ChunkIndex chunk, Instant when) const;
+    /// When its first taker had it, if it is watched, and has just two copies.
+    [[nodiscard]] std::optional<Instant> first_of_two(ChunkIndex chunk) const;
     /// Of the chunks that are still watched.
     [[nodiscard]] std::optional<Instant> last_taken() const;
 

@@ -8,7 +8,10 @@ namespace {
 
 /// The study's; anything from 12 on is as good (docs/decisions/0012-numbers-of-the-transfer.md).
 constexpr int kReofferAfter = 27;  // chunk times
-constexpr int kLapseAfter = 16;    // chunk times
+/// Among thousands a chunk goes to a hundred others before it comes to a second neighbour (docs/decisions/0067).
+constexpr int kReofferAfterPassOns = 3;
+constexpr int kReofferAfterMax = 81;  // chunk times; a liar may pass chunks on as late as it likes
+constexpr int kLapseAfter = 16;       // chunk times
 constexpr Duration kLapseMin = 200ms;
 /// Of the time until it lapses. If an offer to a node that has stopped kept its place for all of that, chunks would
 /// leave more slowly, and the time would grow with that (docs/decisions/0032).
@@ -35,6 +38,11 @@ void OfferPace::on_arrived(Instant now, Instant opened) {
         chunk_time_ += (took - chunk_time_) / samples_;
     }
     arrived_ = now;
+}
+
+void OfferPace::on_passed_on(Duration took) {
+    pass_on_samples_ = std::min(pass_on_samples_ + 1, kSamplesMax);
+    pass_on_time_ += (took - pass_on_time_) / pass_on_samples_;
 }
 
 std::size_t OfferPace::places(std::size_t least) const {
@@ -70,7 +78,8 @@ Duration OfferPace::arrive_within() const {
 
 std::optional<Duration> OfferPace::pass_on_within() const {
     if (!measured()) return {};
-    return chunk_time_ * kReofferAfter;
+    const Duration usual = pass_on_time_ * kReofferAfterPassOns;
+    return std::clamp(usual, chunk_time_ * kReofferAfter, chunk_time_ * kReofferAfterMax);
 }
 
 }  // namespace fastreg::transfer

@@ -1,5 +1,6 @@
-// How many offers a first source keeps open, and how long it waits for each step of one. All follows two measured
-// times: that of a chunk on its uplink, and the least from an offer to the request. Of all its blobs together. A value.
+// How many offers a first source keeps open, and how long it waits for each step of one. All follows three measured
+// times: that of a chunk on its uplink, the least from an offer to the request, and that from a chunk's first copy to
+// its second. Of all its blobs together. A value.
 #pragma once
 
 #include <cstddef>
@@ -15,6 +16,8 @@ class OfferPace {
     void on_answer(Duration took);
     /// A node says that it has the chunk of an offer that was made at `opened`.
     void on_arrived(Instant now, Instant opened);
+    /// A second neighbour has a chunk, not from here, so long after the first one.
+    void on_passed_on(Duration took);
     /// The uplink has nothing to send: the time until the next chunk arrives tells nothing of it.
     void on_pause() { arrived_ = {}; }
 
@@ -31,7 +34,8 @@ class OfferPace {
     [[nodiscard]] std::optional<Duration> lost_after() const;
     /// Until an offer that was asked for lapses, whatever else its node says.
     [[nodiscard]] Duration arrive_within() const;
-    /// Until a chunk that its first taker has not passed on is offered again. Nothing unless measured().
+    /// Until a chunk that its first taker has not passed on is offered again: 27 chunk times, and up to 81
+    /// where second copies are seen to take long. Nothing unless measured().
     [[nodiscard]] std::optional<Duration> pass_on_within() const;
 
     /// slow_after() is never less.
@@ -41,6 +45,8 @@ class OfferPace {
     Instant arrived_{};      // a chunk that was offered, the last time
     Duration chunk_time_{};  // from one such chunk to the next
     int samples_ = 0;        // of that
+    Duration pass_on_time_{};  // from a chunk's first copy to its second
+    int pass_on_samples_ = 0;
     Duration answer_ = Duration::max();
 };
 

@@ -162,9 +162,10 @@ void Seeder::send_map(const NodeId& to, const Digest& digest, const Seed& seed, 
     context_.send(out, to, std::move(map));
 }
 
-void Seeder::note_copy(Seed& seed, Leech& leech, ChunkIndex chunk) {
-    if (leech.deceived || chunk >= leech.has.count() || !leech.has.set(chunk)) return;
+bool Seeder::note_copy(Seed& seed, Leech& leech, ChunkIndex chunk) {
+    if (leech.deceived || chunk >= leech.has.count() || !leech.has.set(chunk)) return false;
     if (seed.offering) seed.first_copies.on_copy(chunk, seed.leeches.size(), leech.has.set_count());
+    return true;
 }
 
 void Seeder::forget_copy(Seed& seed, Leech& leech, ChunkIndex chunk) {
@@ -181,7 +182,11 @@ void Seeder::note_map(Seed& seed, const NodeId& node, Leech& leech, const ChunkM
     leech.deceived = seed.refuted && has.set_count() > seed.here.set_count();
     if (leech.deceived) close_offers(seed, node, {}, false);
     for (ChunkIndex i = 0; i < has.count(); ++i) {
-        has.has(i) && !leech.deceived ? note_copy(seed, leech, i) : forget_copy(seed, leech, i);
+        if (has.has(i) && !leech.deceived) {
+            note_copy(seed, leech, i);
+        } else {
+            forget_copy(seed, leech, i);
+        }
     }
 }
 
@@ -208,8 +213,11 @@ void Seeder::on_have(Instant now, const NodeId& from, const wire::Have& message,
     if (leech == seed.leeches.end()) return;
     leech->second.hear(now);
     for (const ChunkIndex chunk : message.chunks) {
-        note_copy(seed, leech->second, chunk);
-        if (seed.offering) on_arrived(now, seed, from, chunk);
+        const bool is_news = note_copy(seed, leech->second, chunk);
+        if (!seed.offering) continue;
+        const auto first = is_news ? seed.first_copies.first_of_two(chunk) : std::nullopt;
+        if (first) pace_.on_passed_on(now - *first);
+        on_arrived(now, seed, from, chunk);
     }
     pump(now, message.digest, seed, out);
 }

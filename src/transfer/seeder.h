@@ -119,7 +119,8 @@ class Seeder {
     void add_leech(const Digest& digest, Seed& seed, const NodeId& node, const Neighbour& neighbour, Outbox& out);
     static void begin_anew(Seed& seed);
     void send_map(const NodeId& to, const Digest& digest, const Seed& seed, Outbox& out);
-    static void note_copy(Seed& seed, Leech& leech, ChunkIndex chunk);
+    /// False if it is no news.
+    static bool note_copy(Seed& seed, Leech& leech, ChunkIndex chunk);
     static void forget_copy(Seed& seed, Leech& leech, ChunkIndex chunk);
     static void forget_copies(Seed& seed, Leech& leech);
     static void on_refuted(Seed& seed);

@@ -31,6 +31,18 @@ TEST_CASE_FIXTURE(Uplink, "nobody is taken for lost, and nothing is offered agai
     CHECK(pace.arrive_within() == 6400ms);
 }
 
+TEST_CASE_FIXTURE(Uplink, "a chunk has longer to be passed on where the others took long, but not without end") {
+    sends(2, 100ms);
+    const auto second_copies_take = [&](Duration each) {
+        for (int i = 0; i < 100; ++i) pace.on_passed_on(each);
+        return millis_of(*pace.pass_on_within() + 500us);
+    };
+    CHECK(second_copies_take(500ms) == 2700);
+    CHECK(second_copies_take(2s) == 6000);
+    CHECK(second_copies_take(8s) == 8100);
+    CHECK(second_copies_take(500ms) == 2700);
+}
+
 TEST_CASE_FIXTURE(Uplink, "two first chunks that shared the uplink and end together do not make it look quick") {
     // It took a chunk for 30 ms, sent eight at a time, and gave them up for lost before they could arrive.
     pace.on_answer(30ms);

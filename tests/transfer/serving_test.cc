@@ -1,5 +1,6 @@
 // What a node gives to others: whole blobs, blobs that still grow, and offers.
 #include <algorithm>
+#include <map>
 #include <set>
 
 #include "core_rig.h"
@@ -441,6 +442,37 @@ TEST_CASE("the first source offers each chunk once, in order, to different nodes
     const auto maps = rig.sent<wire::Map>();
     CHECK_FALSE(maps.back().second.offering);
     CHECK(std::ranges::any_of(maps, [](const auto& m) { return m.second.offering; }));
+}
+
+TEST_CASE("a chunk that takes as long as the others to come to a second neighbour is not offered again") {
+    // Among 2,600 nodes that is 10 to 40 chunk times. With a wait of 27 the source sent one chunk in eight twice.
+    FirstSource rig;
+    std::map<ChunkIndex, NodeId> taker;
+    std::size_t next = 0;
+    const auto takes_next_offer = [&] {
+        const auto [to, offer] = rig.sent<wire::Offer>().at(next++);
+        const auto request = static_cast<RequestId>(next);
+        rig.now = rig.now + 1ms;
+        rig.core.on_message(rig.now, to, wire::GetChunk{request, rig.digest, offer.size, offer.chunk}, rig.out);
+        rig.core.on_served(rig.now, to, request, true, rig.out);
+        rig.core.on_message(rig.now, to, wire::Have{rig.digest, {offer.chunk}}, rig.out);
+        taker.emplace(offer.chunk, to);
+        return offer.chunk;
+    };
+    const auto is_passed_on = [&](ChunkIndex chunk) {
+        const NodeId second = taker.at(chunk) == node(1) ? node(2) : node(1);
+        rig.core.on_message(rig.now, second, wire::Have{rig.digest, {chunk}}, rig.out);
+    };
+    bool others_take_long = false;
+    SUBCASE("where they take 20 chunk times") { others_take_long = true; }
+    SUBCASE("but it is where they take 2") {}
+    const ChunkIndex lag = others_take_long ? 20 : 2;
+    bool again = false;
+    for (ChunkIndex chunk = 0; chunk < 50 && !again; ++chunk) {
+        again = takes_next_offer() != chunk;
+        if (chunk > lag) is_passed_on(chunk - lag);  // all but the first one
+    }
+    CHECK(again == !others_take_long);
 }
 
 TEST_CASE("while it offers, the first source sends a chunk to one node, and names that one to others") {
