@@ -24,13 +24,13 @@ void SendWindow::on_asked(Instant now, std::size_t downloaders) {
     if (downloaders >= kWindowFrom) crowd_until_ = now + kLately;
 }
 
-void SendWindow::on_registry_bytes(Instant now, std::uint64_t bytes) {
+void SendWindow::on_registry_bytes(Instant now, std::uint64_t bytes, bool first) {
     Stretch& stretch = from_registry_;
-    const bool after_pause = now >= stretch.last + kLately;
+    const bool begins = first && now >= stretch.last + kLately;
     stretch.last = now;
     stretch.bytes += bytes;
-    if (!after_pause && now < stretch.since + kLately) return;
-    registry_fills_link_ = after_pause || speed_of(stretch.bytes, now - stretch.since) >= kFillsLink * fastest_;
+    if (!begins && now < stretch.since + kLately) return;
+    registry_fills_link_ = begins || speed_of(stretch.bytes, now - stretch.since) >= kFillsLink * fastest_;
     stretch = {.since = now, .last = now};
 }
 

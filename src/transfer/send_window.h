@@ -18,7 +18,8 @@ class SendWindow {
     void on_asked(Instant now, std::size_t downloaders);
     /// A chunk has come from a registry. Where those fill the downlink, acknowledgements queue behind them, and a
     /// window would leave the uplink idle. Not so at one of several nodes that share the registry's link (0065).
-    void on_registry_bytes(Instant now, std::uint64_t bytes);
+    /// `first`: of its blob. A pause before any other is a slow registry, and no new beginning (0068).
+    void on_registry_bytes(Instant now, std::uint64_t bytes, bool first);
     /// The socket has taken the last of a chunk's `bytes`.
     void on_served(Instant now, std::uint64_t bytes);
     /// The same, besides, of one that had a window: then the time is that of the link, not of a buffer.

@@ -125,7 +125,9 @@ void Transfer::on_first_hand(Instant now, const Digest& digest, ChunkIndex chunk
     const std::size_t begin = out.size();
     Download* download = impl_->find(digest);
     if (download == nullptr) return;
-    if (const auto size = download->size()) impl_->context.send_window.on_registry_bytes(now, chunk_size_for(*size));
+    if (const auto size = download->size()) {
+        impl_->context.send_window.on_registry_bytes(now, chunk_size_for(*size), !impl_->seeder.leads(digest));
+    }
     download->on_first_hand(now, chunk, std::move(end_link), out);
     if (download->has(chunk)) {
         impl_->seeder.on_first_hand(now, digest, download->have(), *download->size(), download->swarm(), out);

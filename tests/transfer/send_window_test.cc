@@ -1,6 +1,8 @@
 // When a sender goes by windows, and what speed they have to keep up.
 #include "transfer/send_window.h"
 
+#include <utility>
+
 #include "core_rig.h"
 
 namespace fastreg::transfer {
@@ -28,15 +30,18 @@ TEST_CASE("there is a window in a crowd alone, for small chunks, and not beside 
     CHECK(sender.in_a_crowd() == 0U);
     CHECK_FALSE(sender.window.rate(sender.now, 4 * kChunkSizeMin));
     CHECK_FALSE(sender.window.rate(sender.now + 1s, kChunkSizeMin));
-    sender.window.on_registry_bytes(sender.now, kChunkSizeMin);
+    sender.window.on_registry_bytes(sender.now, kChunkSizeMin, true);
     CHECK_FALSE(sender.in_a_crowd());
 }
 
 TEST_CASE("a node that fetches one layer of several has a window, though a registry sends to it") {
     // Without one its requests waited in its own uplink, and it was the last to have the image.
     Sender sender;
+    bool first = true;
     const auto fetches = [&](int chunks, Duration each) {
-        for (int i = 0; i < chunks; ++i) sender.window.on_registry_bytes(sender.now = sender.now + each, kChunkSizeMin);
+        for (int i = 0; i < chunks; ++i) {
+            sender.window.on_registry_bytes(sender.now = sender.now + each, kChunkSizeMin, std::exchange(first, false));
+        }
     };
     SUBCASE("not while its link is not measured") {
         fetches(20, 200ms);
@@ -52,8 +57,15 @@ TEST_CASE("a node that fetches one layer of several has a window, though a regis
         CHECK_FALSE(sender.in_a_crowd());
         fetches(12, 200ms);
         CHECK(sender.in_a_crowd());
+        first = true;
         fetches(1, 2s);
         CHECK_FALSE(sender.in_a_crowd());
+    }
+    SUBCASE("also when so many share the registry that its chunks come seconds apart") {
+        // Each of them passed for a new beginning, and took the window away for a second.
+        sender.serves(65, 50ms);
+        fetches(2, 2s);
+        CHECK(sender.in_a_crowd());
     }
 }
 
