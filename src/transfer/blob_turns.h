@@ -5,6 +5,8 @@
 #include <cstddef>
 #include <vector>
 
+#include "base/instant.h"
+
 namespace fastreg::transfer {
 
 class BlobTurns {
@@ -15,9 +17,21 @@ class BlobTurns {
         std::size_t of_node = 0;
         std::size_t wanted = 0;  // of the node, as this blob's pacing has it
         std::size_t most = 0;    // of the node, ever
+        bool rests = false;      // see rest()
     };
+    /// Beyond what the node wants a blob has two places of its own, so that slower blobs cannot hold it up.
     [[nodiscard]] static bool has_room(const Load& load) {
-        return load.of_node < load.most && (load.of_node < load.wanted || load.of_blob < kEachBlob);
+        return load.of_node < load.most && (load.of_node < load.wanted || (load.of_blob < kEachBlob && !load.rests));
+    }
+
+    /// A blob is crowded for so long after it was told Busy.
+    static constexpr Duration kCrowdedFor = 60s;
+    /// How long after a chunk has come one of so many `crowded` blobs does without its own places; `tau`: see Pacing.
+    /// Two requests for each of dozens would fill every queue on the way. So about two of those places are in use,
+    /// of all of them together (docs/decisions/0068).
+    [[nodiscard]] static Duration rest(std::size_t crowded, Duration tau) {
+        if (crowded <= kWithoutRest) return {};
+        return std::min(tau * static_cast<int>(crowded - kWithoutRest), kRestMax);
     }
 
     /// The one with the least under way goes first, so that a place that comes free changes hands; equal ones by turns.
@@ -29,7 +43,9 @@ class BlobTurns {
     }
 
   private:
-    static constexpr std::size_t kEachBlob = 2;  // whatever the others hold
+    static constexpr std::size_t kEachBlob = 2;
+    static constexpr std::size_t kWithoutRest = 4;  // blobs
+    static constexpr Duration kRestMax = 6s;        // less than a download waits for a source
 
     std::size_t turn_ = 0;
 };

@@ -88,8 +88,9 @@ class Download {
     [[nodiscard]] Instant next_deadline() const;
     /// Sends one more request if the rules allow; false when there is nothing to ask for now.
     bool request_one(Instant now, Outbox& out);
-    /// So many requests may be outstanding in total, as seen from this blob's tau.
-    [[nodiscard]] std::size_t outstanding_limit() const;
+    /// Beside the requests of this node's other downloads, of which so many are `crowded` (blob_turns.h).
+    [[nodiscard]] bool has_room(Instant now, std::size_t crowded) const;
+    [[nodiscard]] bool is_crowded(Instant now) const { return now < crowded_until_; }
 
     // Questions.
     [[nodiscard]] const Digest& digest() const { return digest_; }
@@ -198,6 +199,8 @@ class Download {
     bool take_offer(Instant now, Outbox& out);
     bool ask_window(Instant now, const std::vector<Choice>& peers, Outbox& out);
     bool ask_next(Instant now, const std::vector<Choice>& peers, Outbox& out);
+    /// So many requests may be outstanding in total, as seen from this blob's tau.
+    [[nodiscard]] std::size_t outstanding_limit() const;
     [[nodiscard]] bool in_order() const;
     /// See SourceChoice.
     [[nodiscard]] std::optional<Duration> offer_takes() const;
@@ -425,6 +428,7 @@ class Download {
     Rate rate_;
     std::uint64_t upstream_chunks_ = 0;
     Instant stored_at_;
+    Instant crowded_until_;
     Instant alive_at_;  // last progress, or a source in sight
     Instant alive_checked_;
     bool source_in_sight_ = false;  // at that check

@@ -128,6 +128,7 @@ bool Download::takes_offers(const Neighbour& neighbour) const {
 void Download::decline_offers(const NodeId& node, Neighbour& neighbour, Outbox& out) {
     context_.send(out, node, wire::Done{digest_});
     neighbour.offering = false;
+    neighbour.offered.clear();
 }
 
 void Download::on_offer(Instant now, const NodeId& from, const wire::Offer& message, Outbox& out) {

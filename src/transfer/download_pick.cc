@@ -2,12 +2,26 @@
 #include <algorithm>
 #include <tuple>
 
+#include "transfer/blob_turns.h"
 #include "transfer/download.h"
 #include "transfer/source_choice.h"
 
 namespace fastreg::transfer {
 
 std::size_t Download::outstanding_limit() const { return pacing_.outstanding(context_.options, round_trip_); }
+
+bool Download::has_room(Instant now, std::size_t crowded) const {
+    // Neither its first chunk waits, nor one that is offered: all nodes wait for that.
+    const auto offers = [](const auto& entry) { return !entry.second.offered.empty(); };
+    const bool rests = is_crowded(now) && pacing_.measured() &&
+                       now < stored_at_ + BlobTurns::rest(crowded, pacing_.tau()) &&
+                       std::ranges::none_of(swarm_.all(), offers);
+    return BlobTurns::has_room({.of_blob = counted(),
+                                .of_node = context_.in_flight,
+                                .wanted = outstanding_limit(),
+                                .most = context_.options.outstanding_max,
+                                .rests = rests});
+}
 
 /// The shortest path measured to a neighbour stands for the network.
 void Download::measure_round_trip() {

@@ -1,6 +1,7 @@
 // The life of one request: asked, turned away, cancelled, forgotten with its node.
 #include <algorithm>
 
+#include "transfer/blob_turns.h"
 #include "transfer/download.h"
 #include "transfer/download_times.h"
 #include "transfer/urgency.h"
@@ -103,6 +104,7 @@ void Download::on_busy(Instant now, const NodeId& from, const wire::Busy& messag
         context_.standstill.on_second_copy_refused();
     }
     pacing_.on_busy();
+    crowded_until_ = now + BlobTurns::kCrowdedFor;
     context_.standstill.on_refusal_after(now - request->sent);
     const bool other_blobs_come = context_.in_flight > requests_.counted();
     peer.avoid(now + pacing_.pause_after_busy(!offers && !requests_.any_half_way() && !other_blobs_come));

@@ -42,8 +42,7 @@ struct Transfer::Impl {
     /// Shares the free places of the pipeline among the downloads.
     void fill(Instant now, Outbox& out);
     /// The same where the limit of this node is what they share.
-    void fill_paced(Instant now, std::vector<Download*>& waiting, Outbox& out);
-    bool has_room(const Download& download) const;
+    void fill_paced(Instant now, std::vector<Download*>& waiting, std::size_t crowded, Outbox& out);
     /// Takes away what ended; a blob that came whole is served from now on.
     void reap(Instant now, Outbox& out);
     /// Tells the download's neighbours that the blob is whole here.

@@ -56,35 +56,31 @@ void Transfer::Impl::wake_all() {
 void Transfer::Impl::fill(Instant now, Outbox& out) {
     held_back = false;
     std::vector<Download*> waiting;
+    std::size_t crowded = 0;
     for (auto& [digest, download] : downloads) {
         if (!download->idle && !download->over()) waiting.push_back(download.get());
+        if (download->is_crowded(now)) ++crowded;
     }
     if (waiting.empty()) return;
-    if (const auto& pacer = context.options.receiving; pacer && pacer->limited()) return fill_paced(now, waiting, out);
+    const auto& pacer = context.options.receiving;
+    if (pacer && pacer->limited()) return fill_paced(now, waiting, crowded, out);
     turns.line_up(waiting, &Download::counted);
     for (bool sent = true; sent;) {
         sent = false;
         for (Download* download : waiting) {
-            if (!download->idle && has_room(*download) && ask_or_idle(now, *download, out)) sent = true;
+            if (!download->idle && download->has_room(now, crowded) && ask_or_idle(now, *download, out)) sent = true;
         }
     }
 }
 
-void Transfer::Impl::fill_paced(Instant now, std::vector<Download*>& waiting, Outbox& out) {
+void Transfer::Impl::fill_paced(Instant now, std::vector<Download*>& waiting, std::size_t crowded, Outbox& out) {
     for (;;) {
-        std::erase_if(waiting, [&](const Download* one) { return one->idle || !has_room(*one); });
+        std::erase_if(waiting, [&](const Download* one) { return one->idle || !one->has_room(now, crowded); });
         held_back = !waiting.empty() && !context.options.receiving->allows(now);
         if (held_back || waiting.empty()) return;
         Download& next = **std::ranges::min_element(waiting, {}, &Download::limit_tag);
         if (ask_or_idle(now, next, out)) limit_share.on_asked(next.limit_tag, ChunkGrid(*next.size()).chunk_size());
     }
-}
-
-bool Transfer::Impl::has_room(const Download& download) const {
-    return BlobTurns::has_room({.of_blob = download.counted(),
-                                .of_node = context.in_flight,
-                                .wanted = download.outstanding_limit(),
-                                .most = context.options.outstanding_max});
 }
 
 void Transfer::Impl::reap(Instant now, Outbox& out) {
