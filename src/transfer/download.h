@@ -53,6 +53,7 @@ class Download {
     void on_first_hand(Instant now, ChunkIndex chunk, Bytes end_link, Outbox& out);
     void start_anew_alone(Outbox& out);
     void on_upstream_bytes(Instant now) { alive_at_ = now; }
+    void on_upstream_asked(Instant now);
     /// Ends without a word of success; neighbours are told Done.
     void stop(Outbox& out);
     /// The same, and neighbours are told nothing.

@@ -130,6 +130,10 @@ void Download::on_no_place_at_whole_copy(Instant now) {
     not_given_up_before_ = now + 2 * context_.options.no_source_timeout;
 }
 
+void Download::on_upstream_asked(Instant now) {
+    not_given_up_before_ = std::max(not_given_up_before_, now + context_.options.no_source_timeout);
+}
+
 void Download::on_no_answer_of_whole_copy() {
     const Duration usual = context_.options.no_source_timeout;
     const Duration for_others = std::min<Duration>(kForEachOtherBlob * (context_.downloads - 1), 2 * usual);

@@ -147,6 +147,10 @@ void Transfer::on_upstream_bytes(Instant now, const Digest& digest) {
     if (Download* download = impl_->find(digest)) download->on_upstream_bytes(now);
 }
 
+void Transfer::on_upstream_asked(Instant now, const Digest& digest) {
+    if (Download* download = impl_->find(digest)) download->on_upstream_asked(now);
+}
+
 void Transfer::cancel(Instant now, const Digest& digest, Outbox& out) {
     const auto it = impl_->downloads.find(digest);
     if (it == impl_->downloads.end()) return;

@@ -139,6 +139,8 @@ class Transfer {
     void start_anew_alone(Instant now, const Digest& digest, Outbox& out);
     /// Upstream sent bytes of a chunk that is not whole yet: the download has a source.
     void on_upstream_bytes(Instant now, const Digest& digest);
+    /// A request to its registry is open, and has a time limit of its own: the download is not given up meanwhile.
+    void on_upstream_asked(Instant now, const Digest& digest);
     void cancel(Instant now, const Digest& digest, Outbox& out);
 
     // Readers: chunks from `offset` on are wanted in order, up to `end` (exclusive).

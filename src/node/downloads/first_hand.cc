@@ -161,7 +161,10 @@ void FirstHand::lead(const Digest& digest, Pull& pull) {
     pull.granted = true;
     pull.wake = parts_.now() + kLeaseAgain;
     if (pull.passes) return events_.nobody_keeps(digest);
-    if (pull.fetching()) return pull.end_trickle();
+    if (pull.fetching()) {
+        pull.wait_for_registry();
+        return pull.end_trickle();
+    }
     if (pull.partial) pull.begin();
 }
 

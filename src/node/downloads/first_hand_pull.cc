@@ -23,6 +23,10 @@ void FirstHand::Pull::count_registry() {
     if (!refused_) parts_.transfer.on_upstream_bytes(parts_.now(), digest_);
 }
 
+void FirstHand::Pull::wait_for_registry() {
+    if (!refused_) parts_.transfer.on_upstream_asked(parts_.now(), digest_);
+}
+
 void FirstHand::Pull::has_moved() {
     moved = parts_.now();
     owed = Instant::never();

@@ -45,6 +45,8 @@ class FirstHand::Pull final : public OutsideFetch {
     /// The registry counts as a source that may yet give something, unless it refused since the last chunk: then the
     /// pull ends when no member gives more either.
     void count_registry();
+    /// It fetches, and may get nothing: a silent connection is made anew, which the download has to live to see.
+    void wait_for_registry();
     void has_moved();
     /// Bytes a second of its registry, from the first chunk to the last; 0: too little came to tell.
     [[nodiscard]] double speed() const;

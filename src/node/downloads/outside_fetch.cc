@@ -14,6 +14,7 @@ constexpr Duration kRetryMax = 4s;
 constexpr Duration kRestMost = 12s;
 constexpr Duration kLookAgain = 1s;  // meanwhile: who owns it keeps its lease
 constexpr unsigned kTries = 6;  // without a chunk in between: about three seconds
+constexpr unsigned kTriesOfSilence = 3;  // that a registry uses up which gives nothing at all: it has cost seconds
 constexpr std::size_t kBlockSize = 256U << 10U;
 constexpr std::size_t kPage = 4096;
 /// Where a limit holds all back, each takes so much at a time; a chunk from a peer is up to four times that.
@@ -215,10 +216,11 @@ void OutsideFetch::failed(const Error& error, Duration rest) {
     const bool silent = error.code == Errc::timeout || error.code == Errc::unavailable;
     const bool crowded_out = error.code == Errc::timeout && siblings_came(since_);
     const bool hopeless = rest > kRestMost || (!broke && !crowded_out && !(silent && given_));
-    if (error.code == Errc::timeout) failures_ += 2;  // it has cost seconds
-    log::warn("upstream.fetch_failed", {{"digest", digest_.brief()}, {"why", describe(error)}, {"again", !hopeless}});
+    failures_ += error.code == Errc::timeout && !crowded_out ? kTriesOfSilence : 1;
+    const bool again = !hopeless && failures_ < kTries;
+    log::warn("upstream.fetch_failed", {{"digest", digest_.brief()}, {"why", describe(error)}, {"again", again}});
     note_failure(error);
-    if (hopeless || ++failures_ >= kTries) {
+    if (!again) {
         wake = parts_.now() + std::max<Duration>(kRetryMax, rest);
         return on_refused(error, rest);
     }

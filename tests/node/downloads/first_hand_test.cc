@@ -234,8 +234,10 @@ TEST_CASE("a registry that sends more than the blob has, or refuses it, ends the
         CHECK(node.ended->error().code == Errc::not_found);
     }
     SUBCASE("sends more") {
-        CHECK(node.origin.send(pattern(400'000)));
-        node.pass(20s);
+        for (int second = 0; second < 20 && !node.ended; ++second) {
+            (void)node.origin.send(pattern(400'000));
+            node.pass(1s);
+        }
         REQUIRE(node.ended);
     }
 }

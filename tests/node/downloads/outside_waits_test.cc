@@ -171,18 +171,18 @@ TEST_CASE("a client waits for a layer that gets next to nothing while the other 
     node.follow(reader, pattern(300'000));
     int waited = 0;
     for (std::size_t i = 0; i < 20 && !reader.failed; ++i, waited += 4) {
-        (void)node.origin.receiver->on_skipped(1'000);  // or the connection would be given up
+        (void)node.origin.receiver->on_skipped(1'000);
         slow.give_chunk(i);
         slow.trickle(node, 4);
     }
     CHECK(waited == fails_after);
 }
 
-TEST_CASE("a connection that the other layers of its image have crowded out is made anew, once") {
-    // Of 40 on a full link one got no byte for 8 s, and the clients of all nodes were told 503.
+TEST_CASE("a connection that the other layers of its image have crowded out is made anew, five times") {
+    // Of 40 on a full link one got no byte for 8 s, and the clients of all nodes were told 503. Of 150, some twice.
     SlowOrigin slow;
     Puller node;
-    slow.take(node.core, 2);
+    slow.take(node.core, 6);
     node.want(digest_of(HashAlg::sha256, pattern(300'000)), 300'000);
     const auto time_out = [&] {
         REQUIRE(node.origin.receiver != nullptr);
@@ -190,13 +190,13 @@ TEST_CASE("a connection that the other layers of its image have crowded out is m
         node.pass(2s);
     };
     SUBCASE("they come") {
-        for (std::size_t i = 0; i < 2; ++i) {
+        for (std::size_t i = 0; i < 6; ++i) {
             CHECK_FALSE(node.ended);
             slow.give_chunk(i);
             node.pass(1s);
             time_out();
         }
-        CHECK(node.origin.offsets.size() == 2);
+        CHECK(node.origin.offsets.size() == 6);
     }
     SUBCASE("not where nothing comes") {
         time_out();
@@ -204,4 +204,35 @@ TEST_CASE("a connection that the other layers of its image have crowded out is m
     }
     REQUIRE(node.ended);
     CHECK(node.ended->error().code == Errc::timeout);
+}
+
+TEST_CASE("a connection that falls silent is waited for until its own time is over, and then made anew") {
+    // The download ended for lack of a source after 10 s, just before: of 64 blobs on a full link some met that in
+    // every other fan-out. And a longer upstream-timeout changed nothing.
+    Puller node;
+    const Bytes blob = pattern(3'000'000);
+    node.want(digest_of(HashAlg::sha256, blob), blob.size());
+    const auto falls_silent = [&] {
+        node.pass(15s);
+        REQUIRE_FALSE(node.ended);
+        REQUIRE(node.origin.receiver != nullptr);
+        node.origin.receiver->on_end(fail(Errc::timeout, "too slow"));
+        node.pass(2s);
+    };
+    REQUIRE(node.origin.receiver != nullptr);
+    (void)node.origin.receiver->on_bytes(ByteView(blob).first(kChunkSizeMin));
+    falls_silent();
+    CHECK(node.origin.offsets == std::vector<std::uint64_t>{0, kChunkSizeMin});
+    bool comes = false;
+    SUBCASE("the next one brings the rest") {
+        while (!node.origin.send(blob)) node.pass(10ms);
+        node.pass(1s);
+        comes = true;
+    }
+    SUBCASE("not for ever") {
+        falls_silent();
+        falls_silent();
+    }
+    REQUIRE(node.ended);
+    CHECK(node.ended->has_value() == comes);
 }

@@ -241,13 +241,17 @@ TEST_CASE("a registry that fails a layer is named by the pull, and by why") {
     Preheating node;
     const std::uint64_t id = node.begin();
     std::string error;
-    SUBCASE("it breaks off and is silent then, until the pull is given up for lack of a source") {
+    SUBCASE("it breaks off and is silent then, until the pull is given up") {
         node.give(1U << 20U);
         node.origin.receiver->on_end(fail(Errc::network, error = "connection reset"));
         node.pass(3s);
         CHECK(node.why(node.blob.str(), "registry_failed").find(error) != std::string::npos);
         CHECK(node.why(node.blob.str(), "no_source_answers").find("its registry") != std::string::npos);
-        node.pass(8s);
+        for (int tries = 0; tries < 2; ++tries) {
+            node.pass(8s);
+            REQUIRE(node.origin.receiver != nullptr);
+            node.origin.receiver->on_end(fail(Errc::timeout, error = "too slow"));
+        }
     }
     SUBCASE("it has no such blob") { node.origin.receiver->on_end(fail(Errc::not_found, error = "answered 404")); }
     SUBCASE("it sends other bytes") {
