@@ -16,6 +16,8 @@ constexpr std::uint64_t kTellingBytes = 4 << 20;  // fewer say little of a regis
 /// Of who has no byte yet: then its client is told to come again. While the others get on it waits longer.
 constexpr Duration kTurnMost = 30s;
 constexpr Duration kTurnLongest = 300s;
+/// Tries are counted as they fail. But two nodes that get next to nothing take the lease from each other before that.
+constexpr Duration kWithoutChunkMost = 90s;
 
 }  // namespace
 
@@ -24,7 +26,10 @@ void FirstHand::Pull::count_registry() {
 }
 
 void FirstHand::Pull::wait_for_registry() {
-    if (!refused_) parts_.transfer.on_upstream_asked(parts_.now(), digest_);
+    const Instant now = parts_.now();
+    const ChunkIndex here = partial->map().set_count();
+    if (std::exchange(waits_with_, here) != here) waits_until_ = now + kWithoutChunkMost;
+    if (!refused_ && now < waits_until_) parts_.transfer.on_upstream_asked(now, digest_);
 }
 
 void FirstHand::Pull::has_moved() {

@@ -2,6 +2,7 @@
 // first_hand.cc alone, which decides who fetches.
 #pragma once
 
+#include <optional>
 #include <utility>
 
 #include "node/downloads/first_hand.h"
@@ -46,6 +47,7 @@ class FirstHand::Pull final : public OutsideFetch {
     /// pull ends when no member gives more either.
     void count_registry();
     /// It fetches, and may get nothing: a silent connection is made anew, which the download has to live to see.
+    /// Not after a refusal, nor for over 90 s without a chunk.
     void wait_for_registry();
     void has_moved();
     /// Bytes a second of its registry, from the first chunk to the last; 0: too little came to tell.
@@ -78,6 +80,8 @@ class FirstHand::Pull final : public OutsideFetch {
 
     FirstHand& owner_;
     bool refused_ = false;
+    std::optional<ChunkIndex> waits_with_;  // so many chunks, in wait_for_registry()
+    Instant waits_until_{};                 // for one more
     ChunkIndex fetched_ = 0;  // chunks that it has taken from the registry
     Bytes heard_;             // the links by which members' chunks came, if it goes on behind such
     Instant first_ = Instant::never();  // chunk that the registry gave

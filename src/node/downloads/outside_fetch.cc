@@ -216,7 +216,8 @@ void OutsideFetch::failed(const Error& error, Duration rest) {
     const bool silent = error.code == Errc::timeout || error.code == Errc::unavailable;
     const bool crowded_out = error.code == Errc::timeout && siblings_came(since_);
     const bool hopeless = rest > kRestMost || (!broke && !crowded_out && !(silent && given_));
-    failures_ += error.code == Errc::timeout && !crowded_out ? kTriesOfSilence : 1;
+    const bool trickled = parts_.now() >= std::max(since_, gave_) + kTrickleMost;
+    failures_ += error.code == Errc::timeout && (!crowded_out || trickled) ? kTriesOfSilence : 1;
     const bool again = !hopeless && failures_ < kTries;
     log::warn("upstream.fetch_failed", {{"digest", digest_.brief()}, {"why", describe(error)}, {"again", again}});
     note_failure(error);

@@ -239,6 +239,7 @@ TEST_CASE("a registry that sends more than the blob has, or refuses it, ends the
             node.pass(1s);
         }
         REQUIRE(node.ended);
+        CHECK_FALSE(node.ended->has_value());
     }
 }
 

@@ -229,7 +229,8 @@ TEST_CASE("a connection that falls silent is waited for until its own time is ov
         node.pass(1s);
         comes = true;
     }
-    SUBCASE("not for ever") {
+    SUBCASE("not for ever where no try fails, as when the lease goes to and fro") { node.pass(90s); }
+    SUBCASE("nor where they do") {
         falls_silent();
         falls_silent();
     }
