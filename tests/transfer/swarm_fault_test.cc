@@ -307,7 +307,9 @@ TEST_CASE("a quarter stops, one withholds the last chunk, a disk fills up: nobod
 TEST_CASE("a quarter of 64 nodes stops: the source's link does not stand idle for the offers to them" *
           doctest::test_suite("long")) {
     // Each held a place for 16 of the times between two chunks, which grew by that: up to 1.75 of the bound.
-    for (std::uint64_t seed = 1; seed <= 4; ++seed) {
+    constexpr std::uint64_t kSeeds = 12;
+    double sum = 0;
+    for (std::uint64_t seed = 1; seed <= kSeeds; ++seed) {
         CAPTURE(seed);
         SwarmSim sim(on_slow_links(64, 20ms, seed));
         for (std::size_t n = 1; n <= 64; ++n) {
@@ -317,8 +319,10 @@ TEST_CASE("a quarter of 64 nodes stops: the source's link does not stand idle fo
         sim.run(60s);
         const auto r = report(sim, "a quarter of 64 stopped");
         CHECK(r.unfinished == 0);
-        CHECK(r.max <= 1.35);  // 1.27 without the fault
+        CHECK(r.max <= 1.4);  // the worst of 60 seeds has 1.36
+        sum += r.max;
     }
+    CHECK(sum / kSeeds <= 1.31);  // 1.27 without the fault
 }
 
 TEST_CASE("a quarter stops near the end: what only they were given is given again, and nobody stands still" *
