@@ -9,7 +9,7 @@ namespace {
 /// The study's; anything from 12 on is as good (docs/decisions/0012-numbers-of-the-transfer.md).
 constexpr int kReofferAfter = 27;  // chunk times
 /// Among thousands a chunk goes to a hundred others before it comes to a second neighbour (docs/decisions/0067).
-constexpr int kReofferAfterPassOns = 3;
+constexpr int kReofferAfterPassOns = 2;
 constexpr int kReofferAfterMax = 81;  // chunk times; a liar may pass chunks on as late as it likes
 constexpr int kLapseAfter = 16;       // chunk times
 constexpr Duration kLapseMin = 200ms;

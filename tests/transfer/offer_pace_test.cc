@@ -38,7 +38,7 @@ TEST_CASE_FIXTURE(Uplink, "a chunk has longer to be passed on where the others t
         return millis_of(*pace.pass_on_within() + 500us);
     };
     CHECK(second_copies_take(500ms) == 2700);
-    CHECK(second_copies_take(2s) == 6000);
+    CHECK(second_copies_take(2s) == 4000);
     CHECK(second_copies_take(8s) == 8100);
     CHECK(second_copies_take(500ms) == 2700);
 }

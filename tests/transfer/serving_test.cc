@@ -468,7 +468,7 @@ TEST_CASE("a chunk that takes as long as the others to come to a second neighbou
     SUBCASE("but it is where they take 2") {}
     const ChunkIndex lag = others_take_long ? 20 : 2;
     bool again = false;
-    for (ChunkIndex chunk = 0; chunk < 50 && !again; ++chunk) {
+    for (ChunkIndex chunk = 0; chunk < 38 && !again; ++chunk) {
         again = takes_next_offer() != chunk;
         if (chunk > lag) is_passed_on(chunk - lag);  // all but the first one
     }

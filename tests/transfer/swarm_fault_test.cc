@@ -319,7 +319,7 @@ TEST_CASE("a quarter of 64 nodes stops: the source's link does not stand idle fo
         sim.run(60s);
         const auto r = report(sim, "a quarter of 64 stopped");
         CHECK(r.unfinished == 0);
-        CHECK(r.max <= 1.4);  // the worst of 60 seeds has 1.36
+        CHECK(r.max <= 1.35);
         sum += r.max;
     }
     CHECK(sum / kSeeds <= 1.31);  // 1.27 without the fault
