@@ -1,14 +1,10 @@
 """What a suite needs first and its budget does not pay for: packages, builds (also ahead), the base image."""
-import atexit
-import contextlib
-import os
-import signal
 import subprocess
 import sys
 import threading
 import time
 
-from . import tree
+from . import sessions, tree
 from .runner import Runner
 
 
@@ -37,17 +33,16 @@ class Ahead:
         if self.kinds and not self.built:
             self.built = {kind: threading.Event() for kind in self.kinds}
             threading.Thread(target=self.work, daemon=True).start()
-            atexit.register(self.end)
 
     def work(self):
         for kind, event in self.built.items():
             if self.ended:
                 return
             # What it says does not matter: the suite that wants this kind builds it again, which is soon done.
-            self.process = subprocess.Popen([*IDLE, "./tools/build", kind], cwd=tree.ROOT,
-                                            stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
-                                            stderr=subprocess.DEVNULL, start_new_session=True)
+            self.process = sessions.start([*IDLE, "./tools/build", kind], cwd=tree.ROOT,
+                                          stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
             self.process.wait()
+            sessions.forget(self.process)
             event.set()
 
     def wait_for(self, kind):
@@ -57,9 +52,7 @@ class Ahead:
     def end(self):
         self.ended = True
         if self.process and self.process.poll() is None:
-            with contextlib.suppress(ProcessLookupError):
-                os.killpg(self.process.pid, signal.SIGTERM)  # which ninja passes on to its compilers
-                self.process.wait()
+            sessions.end(self.process)
 
 
 ahead = Ahead()

@@ -2,12 +2,11 @@
 import concurrent.futures
 import os
 import re
-import signal
 import subprocess
 import sys
 import time
 
-from . import tree
+from . import sessions, tree
 
 FULL = "--full" in sys.argv
 BRIEF = "--brief" in sys.argv
@@ -43,19 +42,18 @@ class Runner:
         if left <= 0:
             raise OutOfTime(command[0])
         try:
-            process = subprocess.Popen(command, cwd=tree.ROOT, env={**os.environ, **(env or {})}, text=True,
-                                       errors="replace", stdin=subprocess.DEVNULL,
-                                       stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                                       start_new_session=True)
+            process = sessions.start(command, cwd=tree.ROOT, env={**os.environ, **(env or {})}, text=True,
+                                     errors="replace", stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         except OSError as error:
             return 127, str(error)
         try:
             output, _ = process.communicate(timeout=left)
         except subprocess.TimeoutExpired:
-            os.killpg(process.pid, signal.SIGKILL)
+            sessions.end(process)
             output, _ = process.communicate()
             print(tail(output))
             raise OutOfTime(" ".join(command)) from None
+        sessions.forget(process)
         if process.returncode != 0:
             print(tail(output), *re.findall(r"^.*: (?:FATAL )?ERROR: .*", output, re.M)[:10], sep="\n", flush=True)
         return process.returncode, output

@@ -4,14 +4,34 @@ import io
 import json
 import os
 import re
+import signal
+import subprocess
+import sys
 import tempfile
 
-from . import tree
+from . import sessions, tree
 from .doctest_programs import doctests, room_jobs
 from .python_programs import python_tests
 from .verdict import run_suites
 
 DOCTEST = "[doctest] test cases: {} | {} passed | {} failed | {} skipped"
+
+
+def left_behind_by(number, root):
+    """The processes that live on when a check gets this signal while its command has one in another group."""
+    check = """if True:
+        from checks import runner, sessions
+        import signal, sys
+        signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell has its background jobs ignore it
+        sessions.end_with_this_process()
+        runner.Runner(60).run(["sh", "-c", "timeout 60 sh -c 'echo $0 >$1; exec sleep 60' $$ $0; :", sys.argv[1]])"""
+    begun = f"{root}/begun-{number}"
+    os.mkfifo(begun)
+    with subprocess.Popen([sys.executable, "-c", check, begun], cwd=os.path.dirname(os.path.dirname(__file__))) as it:
+        with open(begun) as f:
+            session = int(f.read())
+        it.send_signal(number)
+    return sessions.members({session})
 
 
 def self_test():
@@ -101,5 +121,10 @@ def self_test():
             if (code == 0) != sound or not closing or (closing[2] == "0") != sound:
                 wrong += 1
                 print(f"{story}: exit {code} with\n{said.getvalue()}")
-        print(f"{len(stories) - wrong} stories told right, {wrong} wrong")
+        signals = (signal.SIGTERM, signal.SIGINT)
+        for number in signals:
+            if left := left_behind_by(number, root):
+                wrong += 1
+                print(f"a check that was ended by {number.name} left the processes {left} behind")
+        print(f"{len(stories) + len(signals) - wrong} stories told right, {wrong} wrong")
         return 1 if wrong else 0
