@@ -154,6 +154,7 @@ Seeder::Asked Seeder::give_spare_copy(Instant now, Seed& seed, const NodeId& to,
 
 bool Seeder::offer_one(Instant now, const Digest& digest, Seed& seed, Outbox& out) {
     const OfferTurn turn = turn_of(now, seed);
+    const NodeId last_offered = last_offered_;
     for (std::size_t need_nothing = 0; need_nothing < seed.leeches.size(); ++need_nothing) {
         const auto to = next_leech(now, seed, turn);
         if (to == seed.leeches.end()) break;
@@ -168,6 +169,7 @@ bool Seeder::offer_one(Instant now, const Digest& digest, Seed& seed, Outbox& ou
         context_.send(out, to->first, wire::Offer{digest, seed.grid.blob_size(), *chunk});
         return true;
     }
+    last_offered_ = last_offered;  // nobody's turn is over (docs/decisions/0069)
     return false;
 }
 

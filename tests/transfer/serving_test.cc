@@ -138,6 +138,21 @@ TEST_CASE("who gets a blob from a registry offers it while more comes, and is a 
     CHECK(rig.said().offering);
 }
 
+TEST_CASE("a fetcher's neighbours take their turns at its offers also while it waits for the registry") {
+    // Each look for something to offer ended a turn. Of 20 neighbours 4 got all, and 10,000 nodes stood for 0.5 s.
+    constexpr unsigned kNodes = 10;
+    Fetcher rig(false, kNodes);
+    std::map<NodeId, unsigned> offered;
+    for (ChunkIndex chunk = 0; chunk < 2 * kNodes; ++chunk) {
+        rig.comes(chunk);
+        const auto offers = rig.sent<wire::Offer>();
+        REQUIRE(offers.size() == 1);
+        ++offered[offers[0].first];
+        rig.take(offers[0].first, chunk);
+    }
+    for (unsigned n = 1; n <= kNodes; ++n) CHECK(offered[node(n)] == 2);
+}
+
 TEST_CASE("nodes whose download has ended keep no place at a fetcher") {
     // After a preheat was stopped, the next nodes were turned away, and fetched the blob a second time.
     CoreRig leaver(64);
