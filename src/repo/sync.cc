@@ -10,6 +10,9 @@ namespace {
 constexpr int kAttempts = 2;
 /// So many times as long as former_owner_keeps, a former owner waits for every new one; then for a quorum.
 constexpr int kWaitForAll = 6;
+/// For so long after a change of owners others may just not have heard of it, and clients wait: they are asked soon.
+constexpr Duration kNewsSpreads = 2s;
+constexpr Duration kRetryWhileItSpreads = 100ms;
 
 bool contains(const std::vector<NodeId>& nodes, const NodeId& node) {
     return std::ranges::find(nodes, node) != nodes.end();
@@ -85,6 +88,7 @@ void Sync::on_owner_changes(Instant now, const std::vector<OwnerChange>& changes
         const bool served = voice(shard) != Voice::none;
         former_.erase(shard);
         auto [owned, added] = owned_.try_emplace(shard);
+        owned.changed = now;
         if (served) owned.right.set_served();
         if (added) {
             ++copying_;
@@ -164,7 +168,8 @@ void Sync::settle(Instant now, ShardId shard, Owned& owned) {
         return;
     }
     if (!owned.right.ready() || !owned.right.to_ask(mesh_).empty()) {
-        next_retry_ = std::min(next_retry_, now + kRetryUnready);
+        const bool soon = !owned.right.ready() && now < owned.changed + kNewsSpreads;
+        next_retry_ = std::min(next_retry_, now + (soon ? kRetryWhileItSpreads : kRetryUnready));
     }
 }
 

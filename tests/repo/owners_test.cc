@@ -60,6 +60,22 @@ TEST_CASE("a node that joins asks before it answers") {
     }
 }
 
+TEST_CASE("a new mesh answers soon after its members have heard of each other") {
+    // Who had been told that it was no owner yet asked again after a second, and the first pull waited for that.
+    for (std::uint64_t seed = 1; seed <= fastreg::test::seeds(4); ++seed) {
+        CAPTURE(seed);
+        Net net(seed);
+        for (std::uint64_t n = 1; n <= 8; ++n) net.start_knowing(n, [](const NodeId& id) { return id == node_id(1); });
+        for (std::uint64_t n = 2; n <= 8; ++n) {
+            net.run_for(40ms);
+            for (std::uint64_t other = 2; other < n; ++other) net.inform(node_id(n), net.at(other).member);
+        }
+        const auto begin = net.now;
+        for (int i = 0; i < 20; ++i) CHECK(net.value(1, "app" + std::to_string(i), "t/v").empty());
+        CHECK(millis_of(net.now - begin) < 500);
+    }
+}
+
 TEST_CASE("all first owners die one after the other and nothing is forgotten") {
     Net net(3);
     for (std::uint64_t n = 0; n < 4; ++n) net.start(n);
