@@ -360,6 +360,7 @@ def run_cases(module):
     chosen = sys.argv[1:]
     if unknown := set(chosen) - {name for name, _ in cases}:
         sys.exit(f"there is no case {', '.join(sorted(unknown))}")
+    signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))  # so that meshes remove their folders
     passed, failed = 0, 0
     for name, case in cases:
         if chosen and name not in chosen:

@@ -6,6 +6,7 @@ has a disk of its own.
 import os
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -18,6 +19,7 @@ RDMA_TEST = os.environ.get("FR_RDMA_TEST", f"{ROOT}/build/tests/tests/rdma/rdma_
 OUT = "/run/out"
 BRIEF = bool(os.environ.get("FR_BRIEF"))  # tools/check --brief
 DEVICES = {"rxe0": ("10.77.0.1", "dummy0"), "siw0": ("10.78.0.1", "dummy1")}
+signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))  # so that a guest's folder is removed
 
 
 class Counts:

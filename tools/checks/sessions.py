@@ -39,13 +39,17 @@ def members(sessions):
 def end(*processes):
     """Asks them and what they have started to end, and kills what is left after GRACE."""
     sessions = {process.pid for process in processes}
-    for number in (signal.SIGTERM, signal.SIGKILL):
+
+    def tell(number):
         for pid in members(sessions):
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, number)
-        until = time.monotonic() + GRACE
-        while members(sessions) and time.monotonic() < until:
-            time.sleep(0.05)
+    tell(signal.SIGTERM)
+    patient_until = time.monotonic() + GRACE
+    while members(sessions) and time.monotonic() < patient_until + GRACE:
+        if time.monotonic() >= patient_until:
+            tell(signal.SIGKILL)
+        time.sleep(0.05)
     _running.difference_update(processes)
 
 
@@ -56,10 +60,12 @@ def end_with_this_process():
         end(*_running)
 
     def on_signal(number, _frame):
-        end_all()
-        sys.stdout.flush()
-        signal.signal(number, signal.SIG_DFL)
-        os.kill(os.getpid(), number)
+        try:
+            end_all()
+            sys.stdout.flush()  # raises when who read it has got the signal, too
+        finally:
+            signal.signal(number, signal.SIG_DFL)
+            os.kill(os.getpid(), number)
 
     atexit.register(end_all)
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
