@@ -104,6 +104,7 @@ class Seeder {
         std::size_t newcomers = 0;  // since then
         FirstCopies first_copies;
         std::vector<OpenOffer> open;
+        std::optional<NodeId> last_offered;  // each blob goes round all its nodes (docs/decisions/0069)
         bool in_line = false;  // it may have something to offer, and there is no room
         std::vector<NodeId> stalls_ended;  // whose; see UnofferedRequest
         Instant came{};        // a chunk from the registry, the last time
@@ -148,7 +149,8 @@ class Seeder {
     [[nodiscard]] OfferTurn::Node standing_of(Instant now, const Seed& seed, const NodeId& node,
                                               const Leech& leech) const;
     [[nodiscard]] OfferTurn turn_of(Instant now, const Seed& seed) const;
-    [[nodiscard]] std::map<NodeId, Leech>::iterator next_leech(Instant now, Seed& seed, const OfferTurn& turn) const;
+    [[nodiscard]] std::map<NodeId, Leech>::iterator next_leech(Instant now, Seed& seed, const OfferTurn& turn,
+                                                               const NodeId& behind) const;
     static void open_offer(Instant now, Seed& seed, const NodeId& to, Leech& leech, ChunkIndex chunk, bool asked);
     static Asked give_spare_copy(Instant now, Seed& seed, const NodeId& to, Leech& leech, ChunkIndex chunk);
     /// False when no neighbour can be offered anything now.
@@ -170,7 +172,7 @@ class Seeder {
     std::map<Digest, Seed> seeds_;
     std::deque<Digest> line_;  // of the seeds that are in_line
     Keepers keepers_;  // until no blob is offered any more
-    NodeId last_offered_;
+    NodeId last_offered_;   // of any blob; the next one begins behind it
     Digest first_offered_;  // with another one after a pause the pace is measured anew
     OfferPace pace_;
 };

@@ -128,8 +128,9 @@ OfferTurn Seeder::turn_of(Instant now, const Seed& seed) const {
     return {offers_that_wait(seed), nodes};
 }
 
-std::map<NodeId, Seeder::Leech>::iterator Seeder::next_leech(Instant now, Seed& seed, const OfferTurn& turn) const {
-    auto it = seed.leeches.upper_bound(last_offered_);
+std::map<NodeId, Seeder::Leech>::iterator Seeder::next_leech(Instant now, Seed& seed, const OfferTurn& turn,
+                                                             const NodeId& behind) const {
+    auto it = seed.leeches.upper_bound(behind);
     auto last_resort = seed.leeches.end();
     for (std::size_t n = 0; n < seed.leeches.size(); ++n, ++it) {
         if (it == seed.leeches.end()) it = seed.leeches.begin();
@@ -154,22 +155,22 @@ Seeder::Asked Seeder::give_spare_copy(Instant now, Seed& seed, const NodeId& to,
 
 bool Seeder::offer_one(Instant now, const Digest& digest, Seed& seed, Outbox& out) {
     const OfferTurn turn = turn_of(now, seed);
-    const NodeId last_offered = last_offered_;
+    NodeId behind = seed.last_offered.value_or(last_offered_);
     for (std::size_t need_nothing = 0; need_nothing < seed.leeches.size(); ++need_nothing) {
-        const auto to = next_leech(now, seed, turn);
+        const auto to = next_leech(now, seed, turn, behind);
         if (to == seed.leeches.end()) break;
-        last_offered_ = to->first;
+        behind = to->first;
         const ChunkMap& has = to->second.has;
         auto chunk = seed.first_copies.next(now, seed.here, has, pace_.pass_on_within(), keepers_);
         if (!chunk && seed.here.full() && all_offered(seed) && context_.near(to->first)) {
             chunk = seed.first_copies.next_scarce(has, seed.leeches.size());
         }
         if (!chunk) continue;
+        seed.last_offered = last_offered_ = to->first;
         open_offer(now, seed, to->first, to->second, *chunk, false);
         context_.send(out, to->first, wire::Offer{digest, seed.grid.blob_size(), *chunk});
         return true;
     }
-    last_offered_ = last_offered;  // nobody's turn is over (docs/decisions/0069)
     return false;
 }
 

@@ -1,5 +1,6 @@
 // An image of many blobs behind one slow uplink: the source shares it out, and who has to wait does not give up.
 #include <map>
+#include <set>
 
 #include "core_rig.h"
 
@@ -86,6 +87,23 @@ TEST_CASE("the blobs of an image take turns at a few offers") {
     for (const auto& [digest, count] : chunks) CHECK(count == 8);
     for (int scarce = 0; scarce < 2 * 8 && rig.open() > 0; ++scarce) take_turn();  // the last ones, twice at most
     CHECK(rig.open() == 0);
+}
+
+TEST_CASE("the first copies of each blob go to all its nodes, however many blobs take turns") {
+    // With one round for all, each of four blobs went to two nodes of eight.
+    for (const unsigned blobs : {2U, 4U, 5U}) {
+        CAPTURE(blobs);
+        SourceOfMany rig(64);
+        for (unsigned blob = 0; blob < blobs; ++blob) rig.is_wanted(blob);
+        for (unsigned i = 0; i < 8; ++i) rig.next();  // those that were offered before all had come
+        std::map<Digest, std::set<NodeId>> takers;
+        for (unsigned i = 0; i < 10 * blobs; ++i) {
+            const auto [taker, offer] = rig.next_with_taker();
+            takers[offer.digest].insert(taker);
+            rig.pass_on(taker, offer);
+        }
+        for (unsigned blob = 0; blob < blobs; ++blob) CHECK(takers[rig.blob(blob)].size() == 8);
+    }
 }
 
 TEST_CASE("a blob that waits for its turn gives no chunk out of turn") {
