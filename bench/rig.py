@@ -141,6 +141,11 @@ def commit_of(path, binary=None):
     return (name + ("+changes" if changed else "")) if name else "unknown"
 
 
+def commit_of_program():
+    """A simulation needs no fastreg, and is of this tree."""
+    return commit_of(os.path.dirname(FASTREG), FASTREG) if os.path.exists(FASTREG) else commit_of(ROOT)
+
+
 class Report:
     """The figures of one benchmark; finish() prints them and writes bench/results/NAME.json, or NAME.PART.json."""
 
@@ -149,7 +154,7 @@ class Report:
         self.name = f"{script}.{part}" if part else script
         self.body = {"name": self.name, "target": target, "title": title, "about": " ".join(about.split()),
                      "command": " ".join(["bench/" + script, *sys.argv[1:]]),
-                     "commit": os.environ.get("BENCH_COMMIT") or commit_of(os.path.dirname(FASTREG), FASTREG), "bench_commit": commit_of(ROOT),
+                     "commit": os.environ.get("BENCH_COMMIT") or commit_of_program(), "bench_commit": commit_of(ROOT),
                      "when": time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime()), "machine": machine(),
                      "load": [], "figures": [], "runs": {}, "units": {}, "notes": []}
         say(f"{self.name}: {title}")
