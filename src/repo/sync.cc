@@ -88,7 +88,7 @@ void Sync::on_owner_changes(Instant now, const std::vector<OwnerChange>& changes
         const bool served = voice(shard) != Voice::none;
         former_.erase(shard);
         auto [owned, added] = owned_.try_emplace(shard);
-        owned.changed = now;
+        owned.owners_changed_at = now;
         if (served) owned.right.set_served();
         if (added) {
             ++copying_;
@@ -168,7 +168,7 @@ void Sync::settle(Instant now, ShardId shard, Owned& owned) {
         return;
     }
     if (!owned.right.ready() || !owned.right.to_ask(mesh_).empty()) {
-        const bool soon = !owned.right.ready() && now < owned.changed + kNewsSpreads;
+        const bool soon = !owned.right.ready() && now < owned.owners_changed_at + kNewsSpreads;
         next_retry_ = std::min(next_retry_, now + (soon ? kRetryWhileItSpreads : kRetryUnready));
     }
 }

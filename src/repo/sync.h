@@ -63,7 +63,7 @@ class Sync {
         NodeSet waiting;  // being compared with
         NodeSet whole;    // owners that vouched for the shard and have owned it since
         NodeSet stood;    // not firm yet: those at the last stop of this node
-        Instant changed;  // its owners, the last time
+        Instant owners_changed_at;
     };
     /// Rows of a shard that others own now, kept until all of them have copied it; after an hour, until a quorum has.
     struct Former {

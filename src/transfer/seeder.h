@@ -150,7 +150,7 @@ class Seeder {
                                               const Leech& leech) const;
     [[nodiscard]] OfferTurn turn_of(Instant now, const Seed& seed) const;
     [[nodiscard]] std::map<NodeId, Leech>::iterator next_leech(Instant now, Seed& seed, const OfferTurn& turn,
-                                                               const NodeId& behind) const;
+                                                               const NodeId& previous) const;
     static void open_offer(Instant now, Seed& seed, const NodeId& to, Leech& leech, ChunkIndex chunk, bool asked);
     static Asked give_spare_copy(Instant now, Seed& seed, const NodeId& to, Leech& leech, ChunkIndex chunk);
     /// False when no neighbour can be offered anything now.
@@ -172,7 +172,7 @@ class Seeder {
     std::map<Digest, Seed> seeds_;
     std::deque<Digest> line_;  // of the seeds that are in_line
     Keepers keepers_;  // until no blob is offered any more
-    NodeId last_offered_;   // of any blob; the next one begins behind it
+    NodeId last_offered_;   // of any blob; a new blob's round begins after that node
     Digest first_offered_;  // with another one after a pause the pace is measured anew
     OfferPace pace_;
 };

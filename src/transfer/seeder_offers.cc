@@ -129,8 +129,8 @@ OfferTurn Seeder::turn_of(Instant now, const Seed& seed) const {
 }
 
 std::map<NodeId, Seeder::Leech>::iterator Seeder::next_leech(Instant now, Seed& seed, const OfferTurn& turn,
-                                                             const NodeId& behind) const {
-    auto it = seed.leeches.upper_bound(behind);
+                                                             const NodeId& previous) const {
+    auto it = seed.leeches.upper_bound(previous);
     auto last_resort = seed.leeches.end();
     for (std::size_t n = 0; n < seed.leeches.size(); ++n, ++it) {
         if (it == seed.leeches.end()) it = seed.leeches.begin();
@@ -155,11 +155,11 @@ Seeder::Asked Seeder::give_spare_copy(Instant now, Seed& seed, const NodeId& to,
 
 bool Seeder::offer_one(Instant now, const Digest& digest, Seed& seed, Outbox& out) {
     const OfferTurn turn = turn_of(now, seed);
-    NodeId behind = seed.last_offered.value_or(last_offered_);
+    NodeId previous = seed.last_offered.value_or(last_offered_);
     for (std::size_t need_nothing = 0; need_nothing < seed.leeches.size(); ++need_nothing) {
-        const auto to = next_leech(now, seed, turn, behind);
+        const auto to = next_leech(now, seed, turn, previous);
         if (to == seed.leeches.end()) break;
-        behind = to->first;
+        previous = to->first;
         const ChunkMap& has = to->second.has;
         auto chunk = seed.first_copies.next(now, seed.here, has, pace_.pass_on_within(), keepers_);
         if (!chunk && seed.here.full() && all_offered(seed) && context_.near(to->first)) {
