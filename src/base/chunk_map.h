@@ -32,6 +32,8 @@ class ChunkMap {
     [[nodiscard]] ChunkIndex first_set(ChunkIndex from = 0) const;
     /// The first index at or after `from` that is set here and in `other`; count() when there is none.
     [[nodiscard]] ChunkIndex first_common(const ChunkMap& other, ChunkIndex from = 0) const;
+    /// The last such index before `end`; count() when there is none.
+    [[nodiscard]] ChunkIndex last_common(const ChunkMap& other, ChunkIndex end) const;
     /// Something is set here that is not in `other`.
     [[nodiscard]] bool has_beyond(const ChunkMap& other) const;
 

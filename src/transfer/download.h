@@ -20,6 +20,7 @@
 #include "transfer/pacing.h"
 #include "transfer/picker.h"
 #include "transfer/preemption.h"
+#include "transfer/registry_lead.h"
 #include "transfer/requests.h"
 #include "transfer/second_copies.h"
 #include "transfer/swarm.h"
@@ -203,6 +204,8 @@ class Download {
     /// So many requests may be outstanding in total, as seen from this blob's tau.
     [[nodiscard]] std::size_t outstanding_limit() const;
     [[nodiscard]] bool in_order() const;
+    /// See registry_lead.h; only beside whole copies.
+    [[nodiscard]] bool registry_leads(Instant now) const;
     /// See SourceChoice.
     [[nodiscard]] std::optional<Duration> offer_takes() const;
 
@@ -377,6 +380,7 @@ class Download {
     OnlyCopies only_copies_;
     SecondCopies second_copies_;
     UrgentWindow urgent_;
+    RegistryLead registry_lead_;
     Duration round_trip_;
     std::map<ReaderId, Reader> readers_;
 

@@ -55,6 +55,7 @@ DownloadView Download::explain(Instant now) const {
     view.opened = opened_;
     view.since = since_;
     for (const auto& [source, share] : shares_) view.came += share.bytes;
+    for (const Request& request : requests_.all()) view.under_way += request.got;
     view.last_chunk = shares_.empty() ? Instant::never() : stored_at_;
     view.bytes_per_second = rate_.per_second(now);
     view.landed = requests_.landed_count();

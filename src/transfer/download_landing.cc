@@ -170,6 +170,7 @@ void Download::on_first_hand(Instant now, ChunkIndex chunk, Bytes end_link, Outb
         if (!trust_.add_own(chunk, end_link)) chain_dropped(now, out);
     }
     ++upstream_chunks_;
+    registry_lead_.on_chunk(now, chunk);
     if (!was_first_hand) send_map_to_all(out);
     settle_limbo(out);
     if (!trust_.usable(chunk) || have_.has(chunk)) return;

@@ -40,6 +40,10 @@ bool Download::in_order() const {
     });
 }
 
+bool Download::registry_leads(Instant now) const {
+    return upstream_chunks_ > 0 && in_order() && registry_lead_.leads(now, have_.first_missing(), pacing_.tau());
+}
+
 std::optional<Duration> Download::offer_takes() const {
     std::optional<Duration> least;
     for (const auto& [node, neighbour] : swarm_.all()) {
@@ -179,6 +183,7 @@ bool Download::take_offer(Instant now, Outbox& out) {
 bool Download::ask_window(Instant now, const std::vector<Choice>& peers, Outbox& out) {
     if (!UrgentWindow::has_room(requests_)) return false;
     for (const ChunkIndex head : heads()) {
+        if (registry_leads(now) && head == have_.first_missing()) continue;
         const ChunkPicker::Range window = UrgentWindow::chunks(head, trust_.usable_end(), context_.options);
         for (ChunkIndex chunk = window.first; chunk < window.end; ++chunk) {
             if (!picker_.is_open(chunk)) continue;
@@ -203,6 +208,7 @@ bool Download::ask_window(Instant now, const std::vector<Choice>& peers, Outbox&
 bool Download::ask_next(Instant now, const std::vector<Choice>& peers, Outbox& out) {
     const ChunkIndex end = trust_.usable_end();
     const bool ordered = in_order();
+    const bool leaves_front = registry_leads(now);
     // Readers of a part come before the rest of the blob.
     std::vector<ChunkPicker::Range> ranges;
     for (const auto& [id, reader] : readers_) {
@@ -213,12 +219,14 @@ bool Download::ask_next(Instant now, const std::vector<Choice>& peers, Outbox& o
     }
     ranges.push_back({0, end});
     for (const ChunkPicker::Range range : ranges) {
+        const bool from_the_end = leaves_front && range.first <= have_.first_missing();
         for (const Choice& choice : peers) {
             const Neighbour& source = *choice.neighbour;
             const bool shared = source.far && zone_share_.fraction() < 1;
-            const auto chunk = shared    ? first_of_share(now, source, range)
-                               : ordered ? picker_.first(source.has, range)
-                                         : picker_.rarest(source.has, range, context_.rng);
+            const auto chunk = shared         ? first_of_share(now, source, range)
+                               : from_the_end ? picker_.last(source.has, range)
+                               : ordered      ? picker_.first(source.has, range)
+                                              : picker_.rarest(source.has, range, context_.rng);
             if (!chunk || requests_.asked(*choice.node, *chunk)) continue;
             ask(now, *choice.node, *chunk, false, false, out);
             return true;

@@ -1,5 +1,5 @@
 // What the transfer core knows of why a download is where it is: whom it asked, what they said, what it waits for.
-// Values, for `fastreg why`; nothing here decides anything.
+// Values, for `fastreg why` and for who decides whether a registry is asked as well.
 #pragma once
 
 #include <cstdint>
@@ -59,6 +59,7 @@ struct DownloadView {
     std::uint64_t chunks = 0;  // in all; 0 while the size is not known
     std::uint64_t have = 0;
     std::uint64_t came = 0;    // bytes, in this run: without those that an earlier one left
+    std::uint64_t under_way = 0;  // bytes that have come of chunks which are not stored yet
     bool opened = false;       // the partial file is there
     Instant since;
     Instant last_chunk = Instant::never();  // never(): none was stored in this run

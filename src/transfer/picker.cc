@@ -68,4 +68,9 @@ std::optional<ChunkIndex> ChunkPicker::first(const ChunkMap& has, Range range) c
     return found < range.end ? std::optional(found) : std::nullopt;
 }
 
+std::optional<ChunkIndex> ChunkPicker::last(const ChunkMap& has, Range range) const {
+    const ChunkIndex found = open_.last_common(has, range.end);
+    return found >= range.first && found < open_.count() ? std::optional(found) : std::nullopt;
+}
+
 }  // namespace fastreg::transfer

@@ -1,5 +1,5 @@
 // Figures out which chunk of one blob to ask a peer for next. Told what peers have and what is under
-// way; asked for the rarest, or for the first in order. A value inside the core.
+// way; asked for the rarest, or for the first or last. A value inside the core.
 #pragma once
 
 #include <cstdint>
@@ -40,6 +40,8 @@ class ChunkPicker {
     [[nodiscard]] std::optional<ChunkIndex> rarest(const ChunkMap& has, Range range, Rng& rng) const;
     /// The first open chunk in `range` that `has` holds.
     [[nodiscard]] std::optional<ChunkIndex> first(const ChunkMap& has, Range range) const;
+    /// The last such one.
+    [[nodiscard]] std::optional<ChunkIndex> last(const ChunkMap& has, Range range) const;
 
   private:
     ChunkMap open_;

@@ -112,6 +112,13 @@ TEST_CASE("two maps of one blob are compared word by word") {
         CHECK(theirs.first_common(mine) == count - 1);
         CHECK(theirs.first_common(mine, count - 1) == count - 1);
         CHECK(theirs.first_common(mine, count) == count);
+        CHECK(theirs.last_common(mine, count) == count - 1);
+        CHECK(theirs.last_common(mine, count - 1) == count);
+        theirs.set(0);
+        mine.set(0);
+        CHECK(theirs.last_common(mine, std::max(count - 1, 1U)) == 0);
+        CHECK(theirs.last_common(mine, 0) == count);
+        CHECK(theirs.last_common(ChunkMap(), count) == count);
         CHECK(theirs.has_beyond(ChunkMap()));  // of a blob whose size is not known yet
         CHECK(theirs.first_common(ChunkMap()) == count);
     }

@@ -32,6 +32,7 @@ test('transfer', executable(
   'picker_test.cc',
   'preemption_test.cc',
   'refusals_test.cc',
+  'registry_lead_test.cc',
   'second_copies_test.cc',
   'send_window_test.cc',
   'serving_test.cc',

@@ -58,6 +58,10 @@ TEST_CASE("a range keeps the picker inside, and order is order") {
     CHECK_FALSE(picker.first(map_of(100, {7, 90}), {40, 44}));
     CHECK_FALSE(picker.rarest(map_of(100, {7, 90}), {40, 44}, rng));
     CHECK_FALSE(picker.first(all, {60, 20}));
+    CHECK(picker.last(all, {40, 44}) == 43U);
+    CHECK(picker.last(map_of(100, {7, 42, 90}), {40, 44}) == 42U);
+    CHECK_FALSE(picker.last(map_of(100, {7, 40, 44}), {40, 44}));
+    CHECK_FALSE(picker.last(all, {60, 20}));
 }
 
 TEST_CASE("a peer that leaves takes its copies with it") {

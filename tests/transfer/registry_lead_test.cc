@@ -1,0 +1,71 @@
+// A blob that comes from its registry and from a member at once: who brings which end.
+#include "transfer/registry_lead.h"
+
+#include "core_rig.h"
+
+using namespace fastreg;
+using namespace fastreg::transfer;
+
+namespace {
+
+constexpr Instant kMoment{100'000'000'000};
+
+/// It has just sent chunk 9.
+RegistryLead sending_one_each(Duration time) {
+    RegistryLead lead;
+    lead.on_chunk(kMoment - time, 8);
+    lead.on_chunk(kMoment, 9);
+    return lead;
+}
+
+}  // namespace
+
+TEST_CASE("the registry leads while it has the front here sooner than a member") {
+    CHECK_FALSE(RegistryLead().leads(kMoment, 0, 100ms));
+    CHECK(sending_one_each(10ms).leads(kMoment, 10, 100ms));
+    CHECK_FALSE(sending_one_each(200ms).leads(kMoment, 10, 100ms));
+    CHECK_FALSE(sending_one_each(10ms).leads(kMoment + 100ms, 10, 100ms));  // it has fallen silent
+}
+
+TEST_CASE("a registry that is behind the front has to catch up first, and one that is past it never brings it") {
+    CHECK(sending_one_each(10ms).leads(kMoment, 15, 100ms));
+    CHECK_FALSE(sending_one_each(10ms).leads(kMoment, 25, 100ms));
+    CHECK_FALSE(sending_one_each(10ms).leads(kMoment, 3, 100ms));
+}
+
+TEST_CASE("what was here when a fetch began says nothing of the registry") {
+    // A reader waited for it, again with each try at one that was away.
+    RegistryLead lead = sending_one_each(10ms);
+    for (ChunkIndex chunk = 0; chunk < 12; ++chunk) lead.on_chunk(kMoment + 1s, chunk);
+    CHECK_FALSE(lead.leads(kMoment + 1s, 12, 100ms));
+    lead.on_chunk(kMoment + 1010ms, 12);
+    CHECK(lead.leads(kMoment + 1010ms, 13, 100ms));
+}
+
+TEST_CASE("a member is asked from the far end beside a quick registry, and for the front when that falls silent") {
+    CoreRig rig(64);
+    rig.start();
+    rig.source(1);
+    const auto member_gives = [&](const std::vector<FetchChunk>& asked) {
+        rig.out.clear();
+        for (const FetchChunk& fetch : asked) rig.arrive(fetch);
+        return rig.all<FetchChunk>();
+    };
+    rig.wait(50ms);
+    const auto in_order = member_gives(rig.all<FetchChunk>());
+    rig.wait(50ms);
+    for (ChunkIndex chunk = 0; chunk < 30; ++chunk) {
+        rig.wait(100us);
+        const ByteView link = rig.chain.state_before(chunk + 1);
+        rig.core.on_first_hand(rig.now, rig.digest, chunk, Bytes(link.begin(), link.end()), rig.out);
+    }
+    const auto beside = rig.all<FetchChunk>();
+    REQUIRE(beside.size() > in_order.size());
+    const auto is_far = [](const FetchChunk& fetch) { return fetch.chunk > 50; };
+    CHECK(is_far(beside.back()));
+    CHECK(std::ranges::none_of(beside, [](const FetchChunk& fetch) { return fetch.chunk == 30; }));
+
+    rig.wait(140ms);
+    const auto alone = member_gives(rig.all<FetchChunk>());
+    CHECK(std::ranges::any_of(alone, [](const FetchChunk& fetch) { return fetch.chunk == 30; }));
+}
