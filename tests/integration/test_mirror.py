@@ -501,57 +501,6 @@ def test_several_ranges_come_before_the_rest():
         at_once([lambda n=node, a=at: read(n, a) for node in mesh.nodes for at in places])
 
 
-def test_the_only_node_that_has_it_cannot_be_reached():
-    """A firewall lets gossip through and no chunks. The directory names the node, so the registry was never asked."""
-    # Others dial 127.0.0.1.
-    with mirrored(3, "--replicas", "1", own=("--transfer-listen", "127.0.0.9:0")) as (mesh, upstream):
-        layer = os.urandom(20_000_000)
-        upstream.push_manifest("library/app", "v1", [layer])
-        pull(mesh[1], "library/app", "v1")
-        began = time.monotonic()
-        equal(mesh[2].get("/v2/library/app/manifests/v1", Accept="*/*").status, 200, "the manifest")
-        check(time.monotonic() - began < 9, "the 10 s of the first node's lease are not waited out")
-        began = time.monotonic()
-        got = mesh[2].get(f"/v2/library/app/blobs/{digest_of(layer)}")
-        equal((got.status, digest_of(got.body)), (200, digest_of(layer)), "the layer")
-        check(time.monotonic() - began < 9, f"it took {time.monotonic() - began:.1f} s")
-
-
-def test_the_only_node_that_has_it_is_slow():
-    """Its registry is asked as well, also by a node that never was there. When it refuses, the slow one goes on."""
-    with mirrored(3, "--replicas", "1", own=("--upload-limit", "1MiB")) as (mesh, upstream):
-        layers = {"asked": os.urandom(60_000_000), "refuses": os.urandom(20_000_000)}
-        for name, layer in layers.items():
-            upstream.push_manifest(f"library/{name}", "v1", [layer])
-            pull(mesh[1], f"library/{name}", "v1")
-            equal(mesh[2].get(f"/v2/library/{name}/manifests/v1", Accept="*/*").status, 200, "the manifest")
-        upstream.forget()
-        for name, layer in layers.items():
-            upstream.away = 404 if name == "refuses" else 0
-            began = time.monotonic()
-            got = mesh[2].get(f"/v2/library/{name}/blobs/{digest_of(layer)}")
-            equal((got.status, digest_of(got.body)), (200, digest_of(layer)), f"the layer of {name}")
-            check(time.monotonic() - began < 30, f"a minute at the pace of node 1: {time.monotonic() - began:.1f} s")
-            equal(upstream.count("GET", digest_of(layer)), 1, "questions to the registry")
-
-
-def test_three_nodes_have_it_and_all_are_slow():
-    with mirrored(4) as (mesh, upstream):
-        layer = os.urandom(90_000_000)
-        upstream.push_manifest("library/app", "v1", [layer])
-        upstream.push_manifest("library/other", "v1", [os.urandom(20_000_000)])
-        pull(mesh[4], "library/other", "v1")  # so it knows how quick the registry is
-        for node in mesh.nodes[:3]:
-            pull(node, "library/app", "v1")
-        for node in mesh.nodes[:3]:
-            node.stop()
-            mesh.restart(node, "--upload-limit", "1MiB")
-            mesh.settle()
-        upstream.forget()
-        pull(mesh[4], "library/app", "v1")
-        equal(upstream.count("GET", digest_of(layer)), 1, "questions to the registry")
-
-
 def test_a_registry_that_takes_three_seconds_for_a_tag_is_not_asked_by_every_node():
     with mirrored(6) as (mesh, upstream):
         upstream.push_manifest("library/app", "v1", [b"a layer"])

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "base/log.h"
-#include "node/downloads/slow_members.h"
 
 namespace fastreg::node {
 
@@ -69,7 +68,8 @@ Downloads::Downloads(Parts& parts)
                            fail_all(digest, error);
                        },
                    .no_room = [this](const Digest& digest, const Error& error) { pass_or_refuse(digest, error); },
-                   .nobody_keeps = [this](const Digest& digest) { pass_from_outside(digest); }}),
+                   .nobody_keeps = [this](const Digest& digest) { pass_from_outside(digest); },
+                   .fetched_by_other = [this](const Digest& digest) { watch_members(digest); }}),
       open_files_(parts.options.open_blobs) {}
 
 Downloads::Ticket Downloads::acquire(const Digest& digest, std::optional<std::uint64_t> size, bool as_home,
@@ -188,6 +188,7 @@ void Downloads::on_fetch_end(NodeId from, RequestId request, const transfer::Chu
     if (at == fetches_.end()) return;
     const auto [digest, chunk, since, trial] = at->second;
     fetches_.erase(at);
+    if (end.outcome == transfer::ChunkOutcome::stored) intake_.on_chunk_of_member(end.bytes, parts_.now() - since);
     const bool awaited =
         parts_.transfer.on_chunk(parts_.now(), from, request, digest, chunk, end, parts_.transfer_out) ||
         (end.outcome == transfer::ChunkOutcome::stored && tell_late_chunk(from, digest, chunk, end));
@@ -266,7 +267,7 @@ void Downloads::look_up(const transfer::LookUp& action) {
                              kept ? directory::Intent::download : directory::Intent::ask, parts_.directory_out);
     // While members disagree on who the owners are, the homes tell others than this node asks. What a registry has
     // is fetched there.
-    if (action.in_vain && !first_hand_.speed_of(action.digest)) guess_holders(action.digest);
+    if (action.in_vain && !first_hand_.has_registry(action.digest)) guess_holders(action.digest);
 }
 
 void Downloads::on_found(const directory::Found& found) {
@@ -286,29 +287,10 @@ void Downloads::on_found(const directory::Found& found) {
         return holder.complete && !parts_.transfer.convicted(parts_.now(), holder.node);
     };
     if (std::ranges::any_of(holders, has_it)) {
-        look_beside(found.digest);
+        found_at_members(found.digest);
     } else {
         fetch_first_hand(found.digest);
     }
-}
-
-void Downloads::look_beside(const Digest& digest) {
-    const auto at = downloads_.find(digest);
-    const auto measured = first_hand_.speed_of(digest);
-    if (at == downloads_.end() || at->second.finishing || !measured) return;
-    const auto pull = parts_.transfer.explain(parts_.now(), digest);
-    if (!pull) return;
-    if (at->second.passing) {  // as fast as its client takes it
-        if (slower_than_registry(*pull, parts_.now(), 0)) fetch_first_hand(digest);
-        return;
-    }
-    double registry = *measured;
-    if (const Pacer* all = parts_.options.transfer_options.receiving.get(); all != nullptr && all->limited()) {
-        registry = std::min(registry, static_cast<double>(all->rate()));
-    }
-    // It was measured with the whole line for one blob, perhaps.
-    registry /= static_cast<double>(downloads_.size());
-    if (slower_than_registry(*pull, parts_.now(), registry)) first_hand_.members_are_slow(digest, at->second.partial);
 }
 
 void Downloads::on_lookup_failed(const directory::LookupFailed& failed) {
@@ -339,6 +321,7 @@ void Downloads::on_wrong_hint(const transfer::WrongHint& hint) {
 void Downloads::fetch_first_hand(const Digest& digest) {
     const auto at = downloads_.find(digest);
     if (at == downloads_.end() || at->second.finishing) return;
+    at->second.beside.reset();
     const bool passes = at->second.passing;
     first_hand_.nobody_has(digest, passes ? nullptr : at->second.partial, passes);
 }
@@ -350,6 +333,7 @@ void Downloads::have(const Digest& digest, std::optional<ChunkIndex> chunk) {
     download.moved = parts_.now();
     if (chunk && is_unlike_passed(download, *chunk)) return fail_passed(digest);
     if (chunk && download.memory && !download.passing) download.memory->on_disk(*chunk);
+    if (chunk && download.size) intake_.on_stored(ChunkGrid(*download.size).size_of(*chunk));
     if (chunk) first_hand_.came(digest);
     if (chunk && download.passing) first_hand_.moves(digest);
     advance_streams(digest, false);

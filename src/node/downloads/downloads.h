@@ -2,6 +2,7 @@
 // and the store must tell each other. Holds no rule of its own. Loop thread only.
 #pragma once
 
+#include <algorithm>
 #include <deque>
 #include <functional>
 #include <map>
@@ -13,6 +14,7 @@
 #include "base/recent.h"
 #include "node/core/parts.h"
 #include "node/downloads/first_hand.h"
+#include "node/downloads/intake.h"
 
 namespace fastreg::node {
 
@@ -112,7 +114,7 @@ class Downloads {
     void on_withdrawn(const Digest& digest);
     void on_deadline(Instant now);
     [[nodiscard]] Instant next_deadline() const {
-        return impatient_.empty() ? Instant::never() : impatient_.begin()->first;
+        return impatient_.empty() ? next_look_ : std::min(next_look_, impatient_.begin()->first);
     }
 
     /// What comes from outside of the mesh.
@@ -137,6 +139,13 @@ class Downloads {
     [[nodiscard]] const std::vector<transfer::SourceShare>* sources(const Digest& digest);
 
   private:
+    /// Of a blob that members have whole, and a registry as well.
+    struct Beside {
+        Instant comes_since = Instant::never();
+        // Bytes a second of this node, from when it turned to the registry, or to the node that fetches there.
+        std::optional<double> pace_before;  // until it is known whether that helps
+        std::optional<double> best_since;
+    };
     struct Download {
         std::optional<std::uint64_t> size;
         bool as_home = false;
@@ -150,6 +159,7 @@ class Downloads {
         Instant since;
         Instant moved;  // the last chunk
         directory::LookupId lookup = 0;
+        std::optional<Beside> beside;
         bool passing = false;  // `partial` is in memory, and holds what the streams need
         bool asking_room = false;
         std::shared_ptr<store::PassFile> memory;  // of its streams that began while it passed through
@@ -184,9 +194,15 @@ class Downloads {
     void is_whole(const Digest& digest, const Result<std::shared_ptr<store::File>>& file);
     /// Nobody is known to have it whole.
     void fetch_first_hand(const Digest& digest);
-    /// Members have it whole: whether its registry is asked as well.
-    void look_beside(const Digest& digest);
     [[nodiscard]] std::string what_was_said(std::vector<transfer::PeerSaid> peers) const;
+
+    // downloads/beside.cc
+    /// One of them has it whole: from now on their pace is looked at.
+    void watch_members(const Digest& digest);
+    /// The directory names such a one.
+    void found_at_members(const Digest& digest);
+    void look_beside(Instant now);
+    void judge_beside(const Digest& digest, Beside& beside, const Pace& pace);
 
     // downloads/trials.cc
     void keep_trial(const Digest& digest, store::ChunkLanding& trial);
@@ -242,6 +258,8 @@ class Downloads {
     Parts& parts_;
     FirstHand first_hand_;
     std::map<Digest, Download> downloads_;
+    Intake intake_;
+    Instant next_look_ = Instant::never();  // beside members
     std::map<Digest, std::vector<OnVerified>> verifying_;
     Recent<Digest, Instant> doubted_{1024};
     Recent<Digest, Instant> suspected_{1024};

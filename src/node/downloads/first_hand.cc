@@ -7,7 +7,6 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "node/downloads/first_hand_pull.h"
-#include "node/downloads/slow_members.h"
 
 namespace fastreg::node {
 namespace {
@@ -56,6 +55,7 @@ void FirstHand::nobody_has(const Digest& digest, std::shared_ptr<store::Partial>
     const auto [at, is_new] = pulls_.try_emplace(digest);
     if (!is_new) {  // it may have been asked beside members that are gone
         Pull& pull = *at->second;
+        pull.aside = false;
         if (std::exchange(pull.beside, false) && pull.wake != Instant::never()) pull.wake = parts_.now();
         return;
     }
@@ -65,10 +65,39 @@ void FirstHand::nobody_has(const Digest& digest, std::shared_ptr<store::Partial>
     ask_lease(digest, *at->second);
 }
 
-void FirstHand::members_are_slow(const Digest& digest, std::shared_ptr<store::Partial> partial) {
-    if (pulls_.contains(digest) || wrong_.find(digest) != nullptr) return;
+void FirstHand::ask_beside(const Digest& digest, std::shared_ptr<store::Partial> partial) {
+    if (const auto at = pulls_.find(digest); at != pulls_.end()) {
+        at->second->aside = false;  // with the next renewal
+        return;
+    }
+    if (wrong_.find(digest) != nullptr) return;
     nobody_has(digest, std::move(partial), false);
     if (const auto at = pulls_.find(digest); at != pulls_.end()) at->second->beside = true;
+}
+
+void FirstHand::stop_following(const Digest& digest) {
+    const auto at = pulls_.find(digest);
+    if (at != pulls_.end() && follows_whole(digest, *at->second)) over(digest, false);
+}
+
+bool FirstHand::asks(const Digest& digest) const {
+    const auto at = pulls_.find(digest);
+    return at != pulls_.end() && !at->second->aside && !follows_whole(digest, *at->second);
+}
+
+bool FirstHand::has_given_for(const Digest& digest, Duration time) const {
+    const auto at = pulls_.find(digest);
+    return at != pulls_.end() && at->second->beside && at->second->has_given_for(time);
+}
+
+void FirstHand::came_beside(const Digest& digest, double speed) {
+    const auto at = pulls_.find(digest);
+    // What it sends may be here already.
+    if (at != pulls_.end()) speeds_.put(at->second->site(), std::max(speed, at->second->speed()));
+}
+
+void FirstHand::set_aside(const Digest& digest) {
+    if (const auto at = pulls_.find(digest); at != pulls_.end()) at->second->set_aside();
 }
 
 void FirstHand::ask_lease(const Digest& digest, Pull& pull) {
@@ -76,7 +105,7 @@ void FirstHand::ask_lease(const Digest& digest, Pull& pull) {
     const directory::LookupId id = next_ask_++;
     asked_.emplace(id, digest);
     pull.terms.first = pull.partial ? pull.partial->map().first_missing() : 0;
-    const bool got_on = pull.take_progress();
+    const bool got_on = pull.take_progress() || pull.aside;
     if (!pull.terms.holds && is_ahead(digest, pull.fetcher)) pull.owed = std::min(pull.owed, parts_.now());
     const bool accuses = std::exchange(pull.accuses, false) || follows_mute(digest, pull);
     pull.terms.stalled = pull.terms.holds ? !got_on : accuses;
@@ -97,10 +126,15 @@ void FirstHand::on_lease(const directory::LeaseSaid& said) {
     Pull& pull = *at->second;
     pull.queued = false;
     const ChunkIndex here = pull.partial ? pull.partial->map().set_count() : 0;
-    if (here > std::exchange(pull.seen, here)) pull.has_moved();
+    const bool got_on = here > std::exchange(pull.seen, here);
+    if (got_on) pull.has_moved();
+    if (follows_whole(digest, pull)) events_.fetched_by_other(digest);
     if (said.word.told == wire::Told::not_now || said.word.told == wire::Told::missing) {
         return hear_word(digest, pull, said.word);
     }
+    // Another one has the lease, and chunks come: whether a registry is wanted later is another question.
+    const bool follows = !pull.granted && !said.granted && said.fetcher == pull.fetcher;
+    if (pull.beside && follows && got_on) return over(digest, false);
     if (!said.granted) return follow(digest, pull, said);
     // A deputy has not heard of the holder; and the lease of one that has it all runs out while it shares it out.
     if (still_follows(digest, pull) && (said.by_deputy || whole_at_neighbour(digest))) {
@@ -143,6 +177,17 @@ bool FirstHand::whole_at_neighbour(const Digest& digest) const {
            std::ranges::any_of(view->neighbours, [&](const auto& one) { return one.second == view->chunks.count(); });
 }
 
+bool FirstHand::is_whole_at(const Digest& digest, const NodeId& neighbour) const {
+    const auto view = parts_.transfer.status(digest);
+    if (!view || !view->size) return false;
+    const auto at = view->neighbours.find(neighbour);
+    return at != view->neighbours.end() && at->second == view->chunks.count();
+}
+
+bool FirstHand::follows_whole(const Digest& digest, const Pull& pull) const {
+    return !pull.terms.holds && !pull.fetching() && !pull.alone && is_whole_at(digest, pull.fetcher);
+}
+
 /// What its registry said to another node.
 void FirstHand::hear_word(const Digest& digest, Pull& pull, directory::Word word) {
     pull.wake = parts_.now() + std::max<Duration>(word.lives, kWaitForOther);
@@ -160,6 +205,7 @@ void FirstHand::hear_word(const Digest& digest, Pull& pull, directory::Word word
 void FirstHand::lead(const Digest& digest, Pull& pull) {
     pull.granted = true;
     pull.wake = parts_.now() + kLeaseAgain;
+    if (parts_.now() >= pull.moved + kTrustOther) pull.aside = false;
     if (pull.passes) return events_.nobody_keeps(digest);
     if (pull.fetching()) {
         pull.wait_for_registry();
@@ -190,7 +236,10 @@ void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseS
     const bool lies = parts_.transfer.convicted(now, said.fetcher);
     // It was accused and keeps its lease: so it does not hang, and yet gives nothing.
     const bool mute = pull.terms.stalled && said.fetcher == pull.fetcher && !limited && follows_mute(digest, pull);
-    if (((lies || mute) && pull.apart < kApartMost) || (pull.apart == 0 && (in_vain || unreachable(said.fetcher)))) {
+    // The slow member itself: a lease outlives its fetch.
+    const bool done = pull.beside && is_whole_at(digest, said.fetcher);
+    if (((lies || mute) && pull.apart < kApartMost) ||
+        (pull.apart == 0 && (in_vain || done || unreachable(said.fetcher)))) {
         pull.go_apart();
         return ask_lease(digest, pull);
     }
@@ -200,8 +249,6 @@ void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseS
     pull.wake = now + kWaitForOther;
     parts_.transfer.on_upstream_bytes(now, digest);  // no longer than `trust`
     parts_.transfer.on_holder(now, digest, {said.fetcher, false}, parts_.transfer_out);
-    // That one has it soon, and gives it: whether a registry is wanted then is another question.
-    if (pull.beside && !pull.fetching()) over(digest, false);
 }
 
 const FirstHand::Outage* FirstHand::outage_of(const NodeId& node) {
@@ -270,7 +317,7 @@ void FirstHand::over(const Digest& digest, bool complete) {
     if (at == pulls_.end()) return;
     auto pull = std::move(at->second);
     pulls_.erase(at);
-    if (const double speed = pull->speed(); speed > 0) speeds_.put(pull->site(), speed);
+    if (const double speed = pull->speed(); speed > 0 && !pull->beside) speeds_.put(pull->site(), speed);
     // One that came whole keeps its lease to the end: who asks before the directory knows is sent here.
     if (pull->granted && !complete) pull->give_back_lease();
     if (pull->terms.holds && complete) {
@@ -350,13 +397,16 @@ std::optional<NodeId> FirstHand::fetcher_of(const Digest& digest) const {
     return at->second->fetcher;
 }
 
-std::optional<double> FirstHand::speed_of(const Digest& digest) {
+RegistrySpeed FirstHand::speed_of(const Digest& digest) {
     const Origin::Place* const place = places_->find(digest);
-    if (place == nullptr) return std::nullopt;
-    if (const double* const measured = speeds_.find(place->site)) return *measured;
-    const Pacer* const pacer = place->origin->usable_pacer();
-    if (pacer == nullptr || !pacer->limited()) return kRegistrySpeedGuess;
-    return std::min(kRegistrySpeedGuess, static_cast<double>(pacer->rate()));
+    if (place == nullptr) return {.measured = {}, .limit = 0};
+    RegistrySpeed speed;
+    if (const double* const measured = speeds_.find(place->site)) speed.measured = *measured;
+    for (const Pacer* pacer : {place->origin->usable_pacer(), parts_.options.transfer_options.receiving.get()}) {
+        if (pacer == nullptr || !pacer->limited()) continue;
+        speed.limit = std::min(speed.limit, static_cast<double>(pacer->rate()));
+    }
+    return speed;
 }
 
 OutsideFetch* FirstHand::fetch_of(const Turn& turn) const {

@@ -14,6 +14,7 @@
 #include "base/recent.h"
 #include "node/downloads/passage.h"
 #include "node/downloads/shared_rates.h"
+#include "node/downloads/slow_members.h"
 
 namespace fastreg::node {
 
@@ -28,6 +29,8 @@ class FirstHand {
         std::function<void(const Digest&, const Error&)> no_room;
         /// After passes(): nobody else fetches it either; who reads it may pass() it on.
         std::function<void(const Digest&)> nobody_keeps;
+        /// The node that fetched it for all has it whole now. Told again and again.
+        std::function<void(const Digest&)> fetched_by_other;
     };
     FirstHand(Parts& parts, Events events);
     ~FirstHand();
@@ -41,8 +44,6 @@ class FirstHand {
     // Of a download.
     /// The directory names nobody who has it whole; `partial` may not be there yet, and never is for what `passes`.
     void nobody_has(const Digest& digest, std::shared_ptr<store::Partial> partial, bool passes);
-    /// Members have it, and are silent or slow: what its registry says, or does not, ends nothing.
-    void members_are_slow(const Digest& digest, std::shared_ptr<store::Partial> partial);
     /// Its partial file is there, or another one in its place.
     void opened(const Digest& digest, std::shared_ptr<store::Partial> partial);
     /// Its chunks have no place to land in any more: it passes through this node.
@@ -53,6 +54,21 @@ class FirstHand {
     void came(const Digest& digest);
     /// It has ended, well or not.
     void over(const Digest& digest, bool complete);
+
+    // Of a download that members have whole.
+    /// They are silent or slow. What its registry says, or does not, ends nothing.
+    void ask_beside(const Digest& digest, std::shared_ptr<store::Partial> partial);
+    /// If the node that it follows has all of it by now: that one is a member like any other.
+    void stop_following(const Digest& digest);
+    /// This node fetches it, or waits to, or follows one that still does.
+    [[nodiscard]] bool asks(const Digest& digest) const;
+    /// Since ask_beside() its registry has given several chunks, the first of them so long ago or more.
+    [[nodiscard]] bool has_given_for(const Digest& digest, Duration time) const;
+    /// Bytes a second of both together: from now on its registry is taken to give that at least.
+    void came_beside(const Digest& digest, double speed);
+    /// The registry gains nothing, and sends no more until the next ask_beside() or nobody_has(), or until no chunk
+    /// has come for 15 s. This node keeps the lease, or each one of a crowd would try in turn.
+    void set_aside(const Digest& digest);
 
     // Of one reader of a blob that passes through, from nobody_keeps() on.
     void pass(const Digest& digest, const std::shared_ptr<store::Partial>& begun, ReaderId id, PassingReader reader);
@@ -75,9 +91,8 @@ class FirstHand {
     /// The other node that fetches it for all, by the last word of the directory.
     [[nodiscard]] std::optional<NodeId> fetcher_of(const Digest& digest) const;
 
-    /// Bytes a second that the registry of this blob gave the last time this node fetched some MiB there, or a guess.
-    /// Nothing for a blob that no registry is known to have.
-    [[nodiscard]] std::optional<double> speed_of(const Digest& digest);
+    /// Of the registry of this blob; a limit of 0 when none is known to have it.
+    [[nodiscard]] RegistrySpeed speed_of(const Digest& digest);
 
     void on_lease(const directory::LeaseSaid& said);
     /// It may have been the one that fetches for all.
@@ -102,6 +117,8 @@ class FirstHand {
     /// It is a neighbour, and says that it has more chunks than this node.
     [[nodiscard]] bool is_ahead(const Digest& digest, const NodeId& node) const;
     [[nodiscard]] bool whole_at_neighbour(const Digest& digest) const;
+    [[nodiscard]] bool is_whole_at(const Digest& digest, const NodeId& neighbour) const;
+    [[nodiscard]] bool follows_whole(const Digest& digest, const Pull& pull) const;
     void hear_word(const Digest& digest, Pull& pull, directory::Word word);
     void lead(const Digest& digest, Pull& pull);
     void follow(const Digest& digest, Pull& pull, const directory::LeaseSaid& said);

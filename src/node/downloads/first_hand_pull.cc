@@ -13,6 +13,7 @@ constexpr Duration kTurn = 1s;
 constexpr Duration kMissingLives = 3s;  // who has just pushed it there waits no longer
 constexpr Duration kBesideAgain = 60s;  // a registry that refused what members have is asked again
 constexpr std::uint64_t kTellingBytes = 4 << 20;  // fewer say little of a registry's speed
+constexpr std::uint64_t kTellingChunks = 4;       // and of whether it helps members
 /// Of who has no byte yet: then its client is told to come again. While the others get on it waits longer.
 constexpr Duration kTurnMost = 30s;
 constexpr Duration kTurnLongest = 300s;
@@ -40,6 +41,7 @@ void FirstHand::Pull::has_moved() {
 
 void FirstHand::Pull::begin() {
     stop();
+    if (aside) return;
     // Who has waited longer comes first.
     const auto is_before = [this](const auto& other) {
         return other.second->fetching() || (other.second->queued && other.second->since < since);
@@ -76,6 +78,18 @@ void FirstHand::Pull::tell_chunk(ChunkIndex chunk) {
 
 double FirstHand::Pull::speed() const {
     return bytes_ < kTellingBytes || last_ <= first_ ? 0 : static_cast<double>(bytes_) / seconds_of(last_ - first_);
+}
+
+bool FirstHand::Pull::has_given_for(Duration time) const {
+    return partial && first_ <= parts_.now() - time && bytes_ >= kTellingChunks * grid().chunk_size();
+}
+
+void FirstHand::Pull::set_aside() {
+    if (alone) return;  // what the members gave was forged
+    stop();
+    aside = true;
+    first_ = Instant::never();
+    bytes_ = 0;
 }
 
 void FirstHand::Pull::on_chunk(ChunkIndex chunk) {

@@ -34,6 +34,7 @@ class FirstHand::Pull final : public OutsideFetch {
     bool queued = false;  // for its turn
     bool passes = false;  // there is no room for it
     bool beside = false;  // members have it, and are slow
+    bool aside = false;   // and the registry was no faster
     bool alone = false;   // what members gave was forged, or the registry lies: all of it comes from there
     NodeId fetcher;       // another node, by the last word of the directory
     Instant moved;        // when a new chunk was last seen
@@ -52,6 +53,9 @@ class FirstHand::Pull final : public OutsideFetch {
     void has_moved();
     /// Bytes a second of its registry, from the first chunk to the last; 0: too little came to tell.
     [[nodiscard]] double speed() const;
+    /// See those of FirstHand.
+    [[nodiscard]] bool has_given_for(Duration time) const;
+    void set_aside();
     [[nodiscard]] const std::string& site() const { return place_.site; }
     void give_back_lease(directory::Word word = {});
     /// Without `holds`: its owner expects no more renewals, and takes their end for no sign of a node that hangs.

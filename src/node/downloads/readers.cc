@@ -64,7 +64,8 @@ void Downloads::close_stream(StreamId id) {
 }
 
 void Downloads::on_deadline(Instant now) {
-    while (next_deadline() <= now) {
+    if (next_look_ <= now) look_beside(now);
+    while (!impatient_.empty() && impatient_.begin()->first <= now) {
         const StreamId id = impatient_.extract(impatient_.begin()).mapped();
         const auto at = streams_.find(id);
         if (at == streams_.end() || at->second.begun) continue;

@@ -2,33 +2,44 @@
 
 #include <algorithm>
 
-#include "base/grid.h"
-
 namespace fastreg::node {
 namespace {
 
-constexpr Duration kSilent = 2s;   // no member that has a missing chunk answers; at 10 s the pull would fail
-constexpr Duration kSettled = 5s;  // until the pace of the members tells something: a crowd begins slowly
-constexpr double kTimesFaster = 4;
-constexpr double kSecondsLeft = 10;  // at the pace of the members; less is not worth a request
+constexpr Duration kSilent = 2s;  // at 10 s the pull would fail
+constexpr double kTimesFaster = 2;
+constexpr double kSecondsLeft = 5;  // at the pace of the members; less is not worth a request
+constexpr double kTimesHelps = 1.25;
+// Bytes a second, while nothing is measured.
+constexpr double kRegistryGuess = 100e6;
+constexpr double kLineGuess = 4e6;
+/// Neighbours that download, too. Among them no guess is needed: Intake sees what the line can do.
+constexpr std::ptrdiff_t kCrowd = 3;
+
+/// What this node's line is known, or taken, to carry at least.
+double line_of(const transfer::DownloadView& pull, const Pace& pace, const RegistrySpeed& registry) {
+    const auto downloads = [](const transfer::PeerView& peer) { return peer.chunks > 0 && !peer.complete; };
+    const double guess = std::ranges::count_if(pull.peers, downloads) >= kCrowd ? 0 : kLineGuess;
+    return std::max({guess, pace.line, registry.measured.value_or(0)});
+}
 
 }  // namespace
 
-bool slower_than_registry(const transfer::DownloadView& pull, Instant now, double registry) {
-    if (pull.without_source >= kSilent) {
-        // In a crowd a whole copy has no place for everybody at first, and says so. Of a neighbour with a part it is
-        // the last word on some chunk, however long ago.
-        return std::ranges::none_of(pull.peers, [](const transfer::PeerView& peer) {
-            return peer.said == transfer::Said::busy && (peer.complete || peer.chunks == 0);
-        });
-    }
-    if (!pull.size || pull.bytes_per_second < 1 || now < pull.since + kSettled) return false;
-    const auto chunk = static_cast<double>(ChunkGrid(*pull.size).chunk_size());
-    // Large chunks come seconds apart: between two of them the last seconds say little.
-    const double since_it_began = static_cast<double>(pull.came) / seconds_of(now - pull.since);
-    const double pace = std::max(pull.bytes_per_second, since_it_began);
-    const double left = static_cast<double>(pull.chunks - pull.have) * chunk;
-    return pace * kTimesFaster < registry && left > pace * kSecondsLeft;
+bool members_are_silent(const transfer::DownloadView& pull) {
+    // In a crowd a whole copy has no place for everybody at first, and says so. Of a neighbour with a part it is the
+    // last word on some chunk, however long ago.
+    return pull.without_source >= kSilent && std::ranges::none_of(pull.peers, [](const transfer::PeerView& peer) {
+               return peer.said == transfer::Said::busy && (peer.complete || peer.chunks == 0);
+           });
 }
+
+bool members_are_slow(const transfer::DownloadView& pull, const Pace& pace, std::uint64_t left,
+                      const RegistrySpeed& registry) {
+    if (pace.now < 1) return false;  // it waits for its turn
+    const double could =
+        std::min({registry.measured.value_or(kRegistryGuess), registry.limit, line_of(pull, pace, registry)});
+    return pace.now * kTimesFaster < could && static_cast<double>(left) > pace.now * kSecondsLeft;
+}
+
+bool registry_helps(double before, double with_it) { return with_it >= before * kTimesHelps; }
 
 }  // namespace fastreg::node

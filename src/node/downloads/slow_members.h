@@ -1,18 +1,31 @@
-// Whether a blob that members have is worth asking its registry for as well. A rule, without state.
+// Whether a blob that members have is worth asking its registry for as well, and whether that has helped. Each byte
+// there may cost its operator: the members have to be silent, or much slower than this node could take it
+// (docs/decisions/0070). Rules, without state.
 #pragma once
 
-#include "base/instant.h"
+#include <cstdint>
+#include <limits>
+#include <optional>
+
+#include "node/downloads/intake.h"
 #include "transfer/explain.h"
 
 namespace fastreg::node {
 
-/// Bytes a second of a registry that this node has not fetched from since its start. Low: it costs a request.
-inline constexpr double kRegistrySpeedGuess = 8e6;
+/// Nobody who has a missing chunk has answered for a while.
+[[nodiscard]] bool members_are_silent(const transfer::DownloadView& pull);
 
-/// Each byte comes once from its registry as long as members give it, so they have to be much slower, or silent.
-/// `registry`: bytes a second that its registry would give this pull; 0: only silence counts. It is looked at when
-/// the directory is asked again, which a pull with fewer than three sources, or mostly whole ones, does every few
-/// seconds.
-[[nodiscard]] bool slower_than_registry(const transfer::DownloadView& pull, Instant now, double registry);
+/// What this node knows of a registry, in bytes a second.
+struct RegistrySpeed {
+    std::optional<double> measured;                          // when it last fetched some MiB there
+    double limit = std::numeric_limits<double>::infinity();  // of that registry, or of all that the node takes
+};
+
+/// `pace`: of a window in all of which members gave. `left`: bytes of all blobs that members are giving.
+[[nodiscard]] bool members_are_slow(const transfer::DownloadView& pull, const Pace& pace, std::uint64_t left,
+                                    const RegistrySpeed& registry);
+
+/// Bytes a second to this node, before the registry was asked and with it.
+[[nodiscard]] bool registry_helps(double before, double with_it);
 
 }  // namespace fastreg::node

@@ -3,67 +3,64 @@
 
 #include <doctest/doctest.h>
 
-#include "base/grid.h"
-
 using namespace fastreg;
 using namespace fastreg::node;
 
 namespace {
 
-constexpr Instant kMoment{100'000'000'000};
+constexpr std::uint64_t kMuchLeft = 10'000'000'000;
 
-/// 64 MiB, of which an eighth is here after ten seconds at 1 MB/s.
-transfer::DownloadView slow_pull() {
+/// From one whole copy, beside so many neighbours that have a part.
+transfer::DownloadView pull_among(unsigned downloaders) {
     transfer::DownloadView pull;
-    pull.size = 64 << 20;
-    pull.chunks = ChunkGrid(*pull.size).count();
-    pull.have = pull.chunks / 8;
-    pull.came = *pull.size / 8;
-    pull.since = kMoment - 10s;
-    pull.bytes_per_second = 1e6;
+    pull.peers.assign(downloaders, {.said = transfer::Said::answers, .chunks = 7});
+    pull.peers.push_back({.said = transfer::Said::answers, .chunks = 256, .complete = true});
     return pull;
 }
 
 }  // namespace
 
-TEST_CASE("members that are much slower than the registry was are not waited for") {
-    auto pull = slow_pull();
-    CHECK(slower_than_registry(pull, kMoment, 5e6));
-    CHECK_FALSE(slower_than_registry(pull, kMoment, 3e6));  // not worth the bytes
-    CHECK_FALSE(slower_than_registry(pull, kMoment, 0));    // nobody knows
-    SUBCASE("a crowd that begins has no pace yet") {
-        pull.since = kMoment - 4s;
-        CHECK_FALSE(slower_than_registry(pull, kMoment, 5e6));
-        pull.since = kMoment - 20s;
-        pull.bytes_per_second = 0;  // it waits for its turn
-        CHECK_FALSE(slower_than_registry(pull, kMoment, 5e6));
-    }
-    SUBCASE("a large chunk is under way") {
-        pull.bytes_per_second = 50'000;
-        CHECK_FALSE(slower_than_registry(pull, kMoment, 1e6));
-        CHECK(slower_than_registry(pull, kMoment, 5e6));
-    }
-    SUBCASE("what an earlier try has left says nothing of their pace") {
-        pull.have = pull.chunks / 2;
-        CHECK(slower_than_registry(pull, kMoment, 5e6));
-    }
-    SUBCASE("it is nearly done") {
-        pull.have = pull.chunks - pull.chunks / 8;
-        CHECK_FALSE(slower_than_registry(pull, kMoment, 5e6));
-    }
+TEST_CASE("members that give less than half of what the registry gave are not waited for") {
+    const auto pull = pull_among(0);
+    const Pace pace{.now = 10e6, .line = 10e6};
+    CHECK(members_are_slow(pull, pace, kMuchLeft, {.measured = 25e6}));
+    CHECK_FALSE(members_are_slow(pull, pace, kMuchLeft, {.measured = 15e6}));  // not worth the bytes
+    CHECK_FALSE(members_are_slow(pull, pace, kMuchLeft, {.measured = 25e6, .limit = 15e6}));
+    CHECK_FALSE(members_are_slow(pull, pace, 40'000'000, {.measured = 25e6}));  // it is nearly done
+    // It waits for its turn.
+    CHECK_FALSE(members_are_slow(pull, {.now = 0, .line = 10e6}, kMuchLeft, {.measured = 25e6}));
+}
+
+TEST_CASE("a registry whose speed nobody knows is tried when the line has been seen to carry twice as much") {
+    const auto pull = pull_among(15);
+    CHECK(members_are_slow(pull, {.now = 10e6, .line = 25e6}, kMuchLeft, {}));
+    CHECK_FALSE(members_are_slow(pull, {.now = 10e6, .line = 15e6}, kMuchLeft, {}));
+    // Few registries give one connection twice that.
+    CHECK_FALSE(members_are_slow(pull, {.now = 80e6, .line = 10e9}, kMuchLeft, {}));
+}
+
+TEST_CASE("a node alone cannot tell a slow member from a slow line and tries; a crowd on slow lines does not") {
+    const Pace pace{.now = 1e6, .line = 1e6};
+    CHECK(members_are_slow(pull_among(0), pace, kMuchLeft, {}));
+    CHECK_FALSE(members_are_slow(pull_among(0), pace, kMuchLeft, {.measured = 1e6}));  // it has tried before
+    CHECK_FALSE(members_are_slow(pull_among(0), {.now = 3e6, .line = 3e6}, kMuchLeft, {}));
+    CHECK_FALSE(members_are_slow(pull_among(15), pace, kMuchLeft, {}));
+}
+
+TEST_CASE("a registry that adds less than a quarter is let go") {
+    CHECK(registry_helps(1e6, 1.3e6));
+    CHECK_FALSE(registry_helps(1e6, 1.2e6));
 }
 
 TEST_CASE("when no member answers the registry is asked, however fast it is") {
-    auto pull = slow_pull();
-    pull.size.reset();  // nobody told it
-    pull.bytes_per_second = 0;
+    transfer::DownloadView pull;
     pull.without_source = 1s;
-    CHECK_FALSE(slower_than_registry(pull, kMoment, 0));
+    CHECK_FALSE(members_are_silent(pull));
     pull.without_source = 2s;
     pull.peers = {{NodeId{}, transfer::Said::no_answer, 0, true, 0, {}}};
-    CHECK(slower_than_registry(pull, kMoment, 0));
+    CHECK(members_are_silent(pull));
     pull.peers.push_back({NodeId{}, transfer::Said::busy, 7, false, 0, {}});  // when it still had something to give
-    CHECK(slower_than_registry(pull, kMoment, 0));
+    CHECK(members_are_silent(pull));
     pull.peers.push_back({NodeId{}, transfer::Said::busy, 0, true, 0, {}});  // a crowd begins
-    CHECK_FALSE(slower_than_registry(pull, kMoment, 0));
+    CHECK_FALSE(members_are_silent(pull));
 }

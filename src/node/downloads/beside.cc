@@ -1,0 +1,99 @@
+// A blob that members have whole, and a registry as well: when that is asked beside them, and when it is let go again.
+// The rules are those of slow_members.h.
+#include <algorithm>
+#include <utility>
+
+#include "base/log.h"
+#include "node/downloads/downloads.h"
+#include "node/downloads/slow_members.h"
+
+namespace fastreg::node {
+namespace {
+
+constexpr std::size_t kDiskBehind = 4;   // chunks that are here and wait for it
+constexpr std::size_t kTriedAtOnce = 4;  // blobs, while it is not known whether the registry helps
+
+std::uint64_t bytes_left(const transfer::DownloadView& pull) {
+    return pull.size ? (pull.chunks - pull.have) * chunk_size_for(*pull.size) : 0;
+}
+
+}  // namespace
+
+void Downloads::watch_members(const Digest& digest) {
+    Download* const download = find(digest);
+    if (download == nullptr || !first_hand_.has_registry(digest)) return;
+    if (!download->beside) download->beside.emplace();
+    next_look_ = std::min(next_look_, parts_.now() + Intake::kLookEvery);
+}
+
+void Downloads::found_at_members(const Digest& digest) {
+    watch_members(digest);
+    Download* const download = find(digest);
+    if (download == nullptr || download->finishing || !download->beside) return;
+    const auto pull = parts_.transfer.explain(parts_.now(), digest);
+    if (!pull || !members_are_silent(*pull)) return;
+    if (download->passing) return fetch_first_hand(digest);
+    download->beside->pace_before.reset();
+    first_hand_.ask_beside(digest, download->partial);
+}
+
+void Downloads::look_beside(Instant now) {
+    std::vector<std::pair<Digest, transfer::DownloadView>> pulls;
+    std::uint64_t under_way = 0;
+    std::uint64_t left = 0;
+    std::size_t landed = 0;
+    std::size_t tried = 0;
+    bool settled = false;
+    for (auto& [digest, download] : downloads_) {
+        // What passes through comes as fast as its client takes it.
+        if (!download.beside || download.passing || download.finishing) continue;
+        auto pull = parts_.transfer.explain(now, digest);
+        if (!pull) continue;
+        Instant& comes_since = download.beside->comes_since;
+        if (pull->came + pull->under_way > 0) comes_since = std::min(comes_since, now);
+        settled = settled || comes_since <= now - Intake::kWindow;
+        under_way += pull->under_way;
+        landed += pull->landed;
+        if (download.beside->pace_before && first_hand_.asks(digest)) ++tried;
+        left += bytes_left(*pull);
+        pulls.emplace_back(digest, std::move(*pull));
+    }
+    next_look_ = pulls.empty() ? Instant::never() : now + Intake::kLookEvery;
+    if (landed >= kDiskBehind) intake_.on_held_up();
+    const auto pace = intake_.look(now, under_way);
+    if (!pace || !settled) return;
+    for (const auto& [digest, pull] : pulls) {
+        Download* const download = find(digest);
+        if (download == nullptr || !download->beside) continue;
+        Beside& beside = *download->beside;
+        if (beside.best_since) beside.best_since = std::max(*beside.best_since, pace->now);
+        if (first_hand_.asks(digest)) {
+            judge_beside(digest, beside, *pace);
+            continue;
+        }
+        if (tried >= kTriedAtOnce) continue;
+        // No more is to be had than since it was asked. Else each of a crowd with slow uplinks would fetch in turn.
+        RegistrySpeed registry = first_hand_.speed_of(digest);
+        registry.limit = std::min(registry.limit, beside.best_since.value_or(registry.limit));
+        if (now < pull.since + Intake::kWindow || !members_are_slow(pull, *pace, left, registry)) continue;
+        beside.pace_before = beside.best_since = pace->now;
+        ++tried;
+        first_hand_.stop_following(digest);
+        first_hand_.ask_beside(digest, download->partial);
+    }
+}
+
+/// Once for each time that it is asked.
+void Downloads::judge_beside(const Digest& digest, Beside& beside, const Pace& pace) {
+    if (!beside.pace_before || !first_hand_.has_given_for(digest, Intake::kWindow)) return;
+    const double before = *std::exchange(beside.pace_before, std::nullopt);
+    const bool helps = registry_helps(before, pace.now);
+    log::info("upstream.beside", {{"digest", digest.brief()},
+                                  {"members", static_cast<std::uint64_t>(before)},
+                                  {"both", static_cast<std::uint64_t>(pace.now)},
+                                  {"goes_on", helps ? "yes" : "no"}});
+    first_hand_.came_beside(digest, pace.now);
+    if (!helps) first_hand_.set_aside(digest);
+}
+
+}  // namespace fastreg::node

@@ -1,0 +1,131 @@
+"""A blob that members have, and its registry as well: that is asked beside them where they are silent or slow, and let
+go where it gains nothing (docs/decisions/0070)."""
+import concurrent.futures
+import contextlib
+import os
+import sys
+import time
+
+sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+from harness import check, digest_of, equal, run_cases, until  # noqa: E402
+from upstream import at_once, mirrored, pull  # noqa: E402
+
+
+@contextlib.contextmanager
+def at_a_slow_member(count, size):
+    """(nodes, their registry, a layer of it). The first node has fetched it a moment ago, and gives 1 MiB a second."""
+    with mirrored(count, "--replicas", "1", own=("--upload-limit", "1MiB")) as (mesh, upstream):
+        layer = os.urandom(size)
+        upstream.push_manifest("library/app", "v1", [layer])
+        pull(mesh[1], "library/app", "v1")
+        for node in mesh.nodes[1:]:
+            equal(node.get("/v2/library/app/manifests/v1", Accept="*/*").status, 200, "the manifest")
+        upstream.forget()
+        yield mesh, upstream, layer
+
+
+def take(node, layer):
+    got = node.get(f"/v2/library/app/blobs/{digest_of(layer)}")
+    equal((got.status, digest_of(got.body)), (200, digest_of(layer)), f"the layer at node {node.number}")
+
+
+def test_the_only_node_that_has_it_cannot_be_reached():
+    """A firewall lets gossip through and no chunks. The directory names the node, so the registry was never asked."""
+    # Others dial 127.0.0.1.
+    with mirrored(3, "--replicas", "1", own=("--transfer-listen", "127.0.0.9:0")) as (mesh, upstream):
+        layer = os.urandom(20_000_000)
+        upstream.push_manifest("library/app", "v1", [layer])
+        pull(mesh[1], "library/app", "v1")
+        began = time.monotonic()
+        equal(mesh[2].get("/v2/library/app/manifests/v1", Accept="*/*").status, 200, "the manifest")
+        check(time.monotonic() - began < 9, "the 10 s of the first node's lease are not waited out")
+        began = time.monotonic()
+        got = mesh[2].get(f"/v2/library/app/blobs/{digest_of(layer)}")
+        equal((got.status, digest_of(got.body)), (200, digest_of(layer)), "the layer")
+        check(time.monotonic() - began < 9, f"it took {time.monotonic() - began:.1f} s")
+
+
+def test_the_only_node_that_has_it_is_slow():
+    """Its registry is asked as well, also by a node that never was there. When it refuses, the slow one goes on."""
+    with mirrored(3, "--replicas", "1", own=("--upload-limit", "1MiB")) as (mesh, upstream):
+        layers = {"asked": os.urandom(60_000_000), "refuses": os.urandom(20_000_000)}
+        for name, layer in layers.items():
+            upstream.push_manifest(f"library/{name}", "v1", [layer])
+            pull(mesh[1], f"library/{name}", "v1")
+            equal(mesh[2].get(f"/v2/library/{name}/manifests/v1", Accept="*/*").status, 200, "the manifest")
+        upstream.forget()
+        for name, layer in layers.items():
+            upstream.away = 404 if name == "refuses" else 0
+            began = time.monotonic()
+            got = mesh[2].get(f"/v2/library/{name}/blobs/{digest_of(layer)}")
+            equal((got.status, digest_of(got.body)), (200, digest_of(layer)), f"the layer of {name}")
+            check(time.monotonic() - began < 30, f"a minute at the pace of node 1: {time.monotonic() - began:.1f} s")
+            equal(upstream.count("GET", digest_of(layer)), 1, "questions to the registry")
+
+
+def test_three_nodes_have_it_and_all_are_slow():
+    with mirrored(4) as (mesh, upstream):
+        layer = os.urandom(90_000_000)
+        upstream.push_manifest("library/app", "v1", [layer])
+        upstream.push_manifest("library/other", "v1", [os.urandom(20_000_000)])
+        pull(mesh[4], "library/other", "v1")  # so it knows how quick the registry is
+        for node in mesh.nodes[:3]:
+            pull(node, "library/app", "v1")
+        for node in mesh.nodes[:3]:
+            node.stop()
+            mesh.restart(node, "--upload-limit", "1MiB")
+            mesh.settle()
+        upstream.forget()
+        pull(mesh[4], "library/app", "v1")
+        equal(upstream.count("GET", digest_of(layer)), 1, "questions to the registry")
+
+
+def test_one_of_a_crowd_behind_a_slow_member_fetches_for_all():
+    """Each had many neighbours to take chunks from, and so none asked."""
+    with at_a_slow_member(7, 40_000_000) as (mesh, upstream, layer):
+        at_once([lambda n=node: take(n, layer) for node in mesh.nodes[1:]])
+        equal(upstream.count("GET", digest_of(layer)), 1, "questions to the registry")
+        check(upstream.bytes > len(layer) / 2, f"the registry gave {upstream.bytes} bytes")
+
+
+def test_a_crowd_does_not_go_on_waiting_for_a_fetcher_that_has_it_all_and_gives_little():
+    """They had begun as its followers, and stayed that."""
+    with mirrored(6, "--replicas", "1", own=("--upload-limit", "1MiB")) as (mesh, upstream):
+        layer = os.urandom(40_000_000)
+        upstream.push_manifest("library/app", "v1", [layer])
+        for node in mesh.nodes:
+            equal(node.get("/v2/library/app/manifests/v1", Accept="*/*").status, 200, "the manifest")
+        upstream.forget()
+        upstream.rate = 20_000_000
+
+        def after_the_first(node):
+            until(lambda: node is mesh[1] or upstream.bytes > 0, "the first node fetches")
+            take(node, layer)
+        at_once([lambda n=node: after_the_first(n) for node in mesh.nodes])
+        equal(upstream.count("GET", digest_of(layer)), 2, "questions to the registry")
+
+
+def test_the_lease_of_the_slow_member_itself_is_not_waited_out():
+    """It lives for 10 s after its fetch."""
+    with at_a_slow_member(2, 30_000_000) as (mesh, _, layer):
+        began = time.monotonic()
+        take(mesh[2], layer)
+        check(time.monotonic() - began < 8, f"it took {time.monotonic() - began:.1f} s")
+
+
+def test_a_registry_that_gains_nothing_is_let_go_until_the_member_is_gone():
+    with at_a_slow_member(2, 30_000_000) as (mesh, upstream, layer), concurrent.futures.ThreadPoolExecutor() as side:
+        upstream.rate = 200_000
+        taken = side.submit(take, mesh[2], layer)
+        until(lambda: "goes_on=no" in mesh[2].log_text(), "it has tried the registry")
+        until(lambda: upstream.open == 0, "the connection is closed")
+        time.sleep(3)
+        equal(upstream.count("GET", digest_of(layer)), 1, "questions to the registry while the member gives")
+        upstream.rate = 0
+        mesh[1].kill()
+        taken.result()
+        equal(upstream.count("GET", digest_of(layer)), 2, "questions to the registry in all")
+
+
+if __name__ == "__main__":
+    run_cases(sys.modules[__name__])
