@@ -222,14 +222,15 @@ class Swarm:
         os.unlink(path)
         return blob
 
-    @staticmethod
-    def copy_to(nodes, blobs):
-        """Each of these nodes has them when this returns."""
+    def copy_to(self, nodes, blobs, uplink=None):
+        """Each of these nodes has them when this returns, and from then on an `uplink` of so many Mbit/s."""
         def copy(node, wanted):
             for blob in wanted:
                 rig.pull(blob.url, blob.size, node.ns)
         with concurrent.futures.ThreadPoolExecutor() as pool:
             list(pool.map(copy, nodes, wanted_by_all(nodes, blobs)))
+        for node in nodes if uplink else ():
+            self.shape(node.ns, "eth0", uplink)
 
     def many_blobs(self, url, count, size=4096):
         """Where `count` new small blobs are, pushed to the source."""

@@ -82,6 +82,14 @@ def test_with_more_copies_at_the_start_the_source_sends_a_part():
     check(sent < 1, said)
 
 
+def test_a_registry_may_stand_beside_a_slow_copy():
+    rig = start("--rate", "20", "--size", "8", "--registry", "--copies", "2", "--copy-rate", "2")
+    said = rig.communicate(timeout=120 * PATIENCE)[0]
+    equal(rig.returncode, 0, said)
+    sent = float(re.search(r"^fastreg(?: +\S+){3} +(\S+)", said, re.M)[1])
+    check(0.5 < sent < 1.1, f"the registry sent most of it, once: {said}")
+
+
 def test_the_profile_accounts_for_the_time_of_each_node():
     """From its own beginning, which for some is later."""
     rig = start("--rate", "20", "--size", "6", "--stagger", "0.5", "--profile")
