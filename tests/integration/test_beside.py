@@ -81,11 +81,11 @@ def test_three_nodes_have_it_and_all_are_slow():
 
 
 def test_one_of_a_crowd_behind_a_slow_member_fetches_for_all():
-    """Each had many neighbours to take chunks from, and so none asked."""
+    """Each had many neighbours to take chunks from, and so none asked for ten seconds or more."""
     with at_a_slow_member(7, 40_000_000) as (mesh, upstream, layer):
         at_once([lambda n=node: take(n, layer) for node in mesh.nodes[1:]])
         equal(upstream.count("GET", digest_of(layer)), 1, "questions to the registry")
-        check(upstream.bytes > len(layer) / 2, f"the registry gave {upstream.bytes} bytes")
+        check(upstream.bytes > len(layer) * 0.8, f"the registry gave {upstream.bytes} bytes")
 
 
 def test_a_crowd_does_not_go_on_waiting_for_a_fetcher_that_has_it_all_and_gives_little():
