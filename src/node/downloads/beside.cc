@@ -22,7 +22,7 @@ std::uint64_t bytes_left(const transfer::DownloadView& pull) {
 void Downloads::watch_members(const Digest& digest) {
     Download* const download = find(digest);
     if (download == nullptr || !first_hand_.has_registry(digest)) return;
-    if (!download->beside) download->beside.emplace();
+    if (!download->beside) download->beside = Beside{};
     next_look_ = std::min(next_look_, parts_.now() + Intake::kLookEvery);
 }
 
