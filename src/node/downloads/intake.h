@@ -12,13 +12,14 @@ namespace fastreg::node {
 /// Bytes a second.
 struct Pace {
     double now = 0;   // over the last Intake::kWindow, from members and registries; a chunk that came twice counts once
-    double line = 0;  // at least: the best window, or the quickest chunk, since the node began
+    double line = 0;  // at least: the best window, or the quickest chunk, of the last one or two Intake::kLineLives
 };
 
 class Intake {
   public:
     static constexpr Duration kWindow = 2s;
     static constexpr Duration kLookEvery = 250ms;
+    static constexpr Duration kLineLives = 600s;
 
     void on_stored(std::uint64_t bytes) { stored_ += bytes; }
     /// From its request to the disk. Behind a slow source the links of a crowd are idle, and some chunk shows it.
@@ -37,7 +38,9 @@ class Intake {
     };
     std::deque<Look> looks_;  // the first one is the last that is a window ago
     std::uint64_t stored_ = 0;
-    double line_ = 0;
+    double line_ = 0;  // since line_since_
+    double line_before_ = 0;
+    std::optional<Instant> line_since_;
 };
 
 }  // namespace fastreg::node

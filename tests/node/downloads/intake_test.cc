@@ -35,6 +35,16 @@ TEST_CASE("the pace is that of the last two seconds, and the line the best one s
     CHECK(later.line == doctest::Approx(8e6));
 }
 
+TEST_CASE("what a line has carried long ago is forgotten") {
+    // A node whose link had become slow took the members for slow, and tried the registry, for as long as it ran.
+    Watched node;
+    REQUIRE(node.comes(8e6, 3s));
+    CHECK(node.comes(1e6, Intake::kLineLives).value().line == doctest::Approx(8e6));
+    SUBCASE("while blobs come") { (void)node.comes(1e6, Intake::kLineLives); }
+    SUBCASE("or none") { node.now = node.now + Intake::kLineLives; }
+    CHECK(node.comes(1e6, 3s).value().line == doctest::Approx(1e6));
+}
+
 TEST_CASE("a large chunk counts as it comes, and one that is called off takes the pace no lower than nothing") {
     Watched node;
     std::optional<Pace> pace;
