@@ -127,5 +127,37 @@ def test_a_registry_that_gains_nothing_is_let_go_until_the_member_is_gone():
         equal(upstream.count("GET", digest_of(layer)), 2, "questions to the registry in all")
 
 
+@contextlib.contextmanager
+def layers_at_a_slow_member(count, size):
+    """(the second node, a registry that is slower yet, layers of it)."""
+    with mirrored(2, "--replicas", "1", own=("--upload-limit", "1MiB")) as (mesh, upstream):
+        layers = [os.urandom(size) for _ in range(count)]
+        upstream.push_manifest("library/app", "v1", layers)
+        pull(mesh[1], "library/app", "v1")
+        equal(mesh[2].get("/v2/library/app/manifests/v1", Accept="*/*").status, 200, "the manifest")
+        upstream.forget()
+        yield mesh[2], upstream, layers
+
+
+def test_no_more_than_four_layers_are_on_trial_at_a_registry():
+    with layers_at_a_slow_member(10, 1_500_000) as (node, upstream, layers):
+        upstream.rate = 5_000  # no trial ends
+        at_once([lambda one=layer: take(node, one) for layer in layers] + [lambda: stands_at_four(upstream)])
+
+
+def stands_at_four(upstream):
+    until(lambda: upstream.count("GET", "/blobs/") >= 4, "it has turned to the registry")
+    time.sleep(1)
+    equal(upstream.count("GET", "/blobs/"), 4, "questions to the registry")
+
+
+def test_a_registry_that_gained_nothing_is_not_tried_for_the_next_layer():
+    with layers_at_a_slow_member(2, 14_000_000) as (node, upstream, layers):
+        upstream.rate = 200_000
+        for layer in layers:
+            take(node, layer)
+        equal([upstream.count("GET", digest_of(layer)) for layer in layers], [1, 0], "questions to the registry")
+
+
 if __name__ == "__main__":
     run_cases(sys.modules[__name__])

@@ -69,3 +69,34 @@ TEST_CASE("a member is asked from the far end beside a quick registry, and for t
     const auto alone = member_gives(rig.all<FetchChunk>());
     CHECK(std::ranges::any_of(alone, [](const FetchChunk& fetch) { return fetch.chunk == 30; }));
 }
+
+TEST_CASE("a reader of a part that lies ahead of the registry gets it in order") {
+    // Its part came from the far end, too, so that it had no byte until all of it was here.
+    CoreRig rig(64);
+    rig.start();
+    rig.source(1);
+    const auto member_gives = [&](const std::vector<FetchChunk>& asked) {
+        rig.out.clear();
+        for (const FetchChunk& fetch : asked) rig.arrive(fetch);
+        return rig.all<FetchChunk>();
+    };
+    rig.wait(50ms);
+    (void)member_gives(rig.all<FetchChunk>());
+    rig.wait(50ms);
+    for (ChunkIndex chunk = 0; chunk < 20; ++chunk) {
+        rig.wait(100us);
+        const ByteView link = rig.chain.state_before(chunk + 1);
+        rig.core.on_first_hand(rig.now, rig.digest, chunk, Bytes(link.begin(), link.end()), rig.out);
+    }
+    const auto beside = rig.all<FetchChunk>();
+    REQUIRE(beside.back().chunk > 50);
+    rig.core.add_reader(rig.now, rig.digest, 1, 25 * kChunkSizeMin, 48 * kChunkSizeMin, rig.out);
+    std::vector<ChunkIndex> of_the_part;
+    for (const FetchChunk& fetch : member_gives(rig.all<FetchChunk>())) {
+        if (fetch.chunk >= 25 && fetch.chunk < 48) of_the_part.push_back(fetch.chunk);
+    }
+    REQUIRE(of_the_part.size() >= 2);
+    std::ranges::sort(of_the_part);
+    CHECK(of_the_part.back() - of_the_part.front() + 1 == of_the_part.size());
+    CHECK(of_the_part.back() < 47);
+}
