@@ -71,6 +71,32 @@ def test_one_fetch_serves_every_node():
         equal([path for method, path in upstream.asked if method == "GET"], [], "all is here now")
 
 
+def test_nodes_that_want_the_same_hundred_layers_fetch_24_at_once():
+    """Each opened 24, on a link that was full (docs/decisions/0071)."""
+    with mirrored(4) as (mesh, upstream), concurrent.futures.ThreadPoolExecutor(400) as clients:
+        bodies = [os.urandom(200_000) for _ in range(100)]
+        upstream.push_manifest("library/app", "v1", bodies)
+        layers = list(map(digest_of, bodies))
+        for node in mesh.nodes:
+            equal(node.get("/v2/library/app/manifests/v1", Accept="*/*").status, 200, "the manifest")
+        upstream.forget()
+        all_have_asked = threading.Event()
+        upstream.goes_on = all_have_asked.is_set
+        answers = []
+        for number, digest in enumerate(layers):  # each node is the first to ask for a quarter of them
+            for node in mesh.nodes[number % 4:] + mesh.nodes[:number % 4]:
+                answers.append((digest, clients.submit(node.get, f"/v2/library/app/blobs/{digest}")))
+                time.sleep(0.005)
+        most = upstream.most_open
+        until(lambda: "registry_queue" in [cause["cause"] for cause in mesh[1].json("why", layers[-1])], "why says so")
+        all_have_asked.set()
+        for digest, answer in answers:
+            got = answer.result()
+            equal((got.status, digest_of(got.body)), (200, digest), f"a layer: {got.body[:200]!r}")
+        check(most <= 36, f"{most} connections at once: 24, and a few where layers came in another order")
+        once(upstream, layers)
+
+
 def test_names_of_the_mesh_are_no_registry():
     """containerd says ?ns= also when the name in front is another one of this node, or of its neighbour."""
     with mirrored(2) as (mesh, _):

@@ -76,6 +76,7 @@ void Downloads::look_beside(Instant now) {
         RegistrySpeed registry = first_hand_.speed_of(digest);
         registry.limit = std::min(registry.limit, beside.best_since.value_or(registry.limit));
         if (now < pull.since + Intake::kWindow || !members_are_slow(pull, *pace, left, registry)) continue;
+        if (first_hand_.fetches_sibling(digest)) continue;  // the pace is that of the registry already
         beside.pace_before = beside.best_since = pace->now;
         ++tried;
         first_hand_.stop_following(digest);

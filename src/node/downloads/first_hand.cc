@@ -85,6 +85,13 @@ bool FirstHand::asks(const Digest& digest) const {
     return at != pulls_.end() && !at->second->aside && !follows_whole(digest, *at->second);
 }
 
+bool FirstHand::fetches_sibling(const Digest& digest) {
+    const Origin::Place* const place = places_->find(digest);
+    return place != nullptr && std::ranges::any_of(pulls_, [&, scope = place->scope()](const auto& other) {
+        return other.second->terms.scope == scope && !other.second->beside && asks(other.first);
+    });
+}
+
 bool FirstHand::has_given_for(const Digest& digest, Duration time) const {
     const auto at = pulls_.find(digest);
     return at != pulls_.end() && at->second->beside && at->second->has_given_for(time);
@@ -232,7 +239,8 @@ void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseS
     Duration trust = std::max<Duration>(kTrustOther, std::chrono::milliseconds(chunk * 1000 / kSlowLine));
     const bool limited = pull.origin().pacer() != nullptr && pull.origin().pacer()->limited();
     if (limited) trust = kTrustLimited;
-    const bool in_vain = now >= pull.moved + trust;
+    if (now < sibling_came(digest) + kTrustMute) trust += kTrustOther;  // other layers may have crowded it out
+    const bool in_vain = now >= std::max(pull.moved, pull.free) + trust;
     const bool lies = parts_.transfer.convicted(now, said.fetcher);
     // It was accused and keeps its lease: so it does not hang, and yet gives nothing.
     const bool mute = pull.terms.stalled && said.fetcher == pull.fetcher && !limited && follows_mute(digest, pull);
@@ -240,6 +248,8 @@ void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseS
     const bool done = pull.beside && is_whole_at(digest, said.fetcher);
     if (((lies || mute) && pull.apart < kApartMost) ||
         (pull.apart == 0 && (in_vain || done || unreachable(said.fetcher)))) {
+        const char* const why = lies ? "lies" : mute ? "mute" : in_vain ? "no chunk" : done ? "slow" : "unreachable";
+        log::info("upstream.apart", {{"digest", digest.brief()}, {"from", said.fetcher.brief()}, {"why", why}});
         pull.go_apart();
         return ask_lease(digest, pull);
     }
@@ -330,7 +340,7 @@ void FirstHand::over(const Digest& digest, bool complete) {
     Pull* next = nullptr;  // who has waited longest, and was not woken already
     for (const auto& [other, waiting] : pulls_) {
         const bool sleeps = waiting->queued && waiting->wake > parts_.now() && waiting->wake != Instant::never();
-        if (sleeps && (next == nullptr || waiting->since < next->since)) next = waiting.get();
+        if (sleeps && (next == nullptr || next->comes_after(*waiting))) next = waiting.get();
     }
     if (next != nullptr) next->wake = Instant{};
 }
@@ -368,13 +378,13 @@ std::uint64_t FirstHand::passing_bytes() const {
     return bytes;
 }
 
-Instant FirstHand::gave(const Digest& digest, ReaderId id) const {
+Instant FirstHand::gave(const Digest& digest, ReaderId id) {
     if (const auto at = passages_.find(id); at != passages_.end()) return at->second->gave();
     const auto at = pulls_.find(digest);
     if (at == pulls_.end()) return {};
     const Pull& pull = *at->second;
-    if (pull.queued) {
-        Instant last = came_;
+    if (pull.has_no_turn()) {
+        Instant last = std::max(came_, sibling_came(digest));
         each_fetch([&](const OutsideFetch& one) { last = std::max(last, one.gave()); });
         return last;
     }
@@ -393,8 +403,14 @@ std::uint64_t FirstHand::rate_of(const Digest& digest) const {
 
 std::optional<NodeId> FirstHand::fetcher_of(const Digest& digest) const {
     const auto at = pulls_.find(digest);
-    if (at == pulls_.end() || at->second->granted || !at->second->fetcher.known()) return std::nullopt;
+    if (at == pulls_.end() || at->second->granted || at->second->queued) return std::nullopt;
+    if (!at->second->fetcher.known()) return std::nullopt;
     return at->second->fetcher;
+}
+
+bool FirstHand::is_queued(const Digest& digest) const {
+    const auto at = pulls_.find(digest);
+    return at != pulls_.end() && at->second->queued;
 }
 
 RegistrySpeed FirstHand::speed_of(const Digest& digest) {

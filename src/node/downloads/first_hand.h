@@ -62,6 +62,8 @@ class FirstHand {
     void stop_following(const Digest& digest);
     /// This node fetches it, or waits to, or follows one that still does.
     [[nodiscard]] bool asks(const Digest& digest) const;
+    /// The same is true of a blob of its repository that no member has whole.
+    [[nodiscard]] bool fetches_sibling(const Digest& digest);
     /// Since ask_beside() its registry has given several chunks, the first of them so long ago or more.
     [[nodiscard]] bool has_given_for(const Digest& digest, Duration time) const;
     /// Bytes a second of both together: from now on its registry is taken to give that at least.
@@ -79,7 +81,7 @@ class FirstHand {
 
     /// When there was last a reason to wait for this blob, or this reader of one that passes through: its registry gave
     /// something of it, or of others while it waits for its turn.
-    [[nodiscard]] Instant gave(const Digest& digest, ReaderId id) const;
+    [[nodiscard]] Instant gave(const Digest& digest, ReaderId id);
 
     /// When a chunk last came of any blob of its repository at that registry: the layers of an image share the links,
     /// and one of them may get nothing for seconds.
@@ -90,6 +92,9 @@ class FirstHand {
 
     /// The other node that fetches it for all, by the last word of the directory.
     [[nodiscard]] std::optional<NodeId> fetcher_of(const Digest& digest) const;
+
+    /// Nobody fetches it yet: too many other blobs come first.
+    [[nodiscard]] bool is_queued(const Digest& digest) const;
 
     /// Of the registry of this blob; a limit of 0 when none is known to have it.
     [[nodiscard]] RegistrySpeed speed_of(const Digest& digest);
@@ -152,6 +157,7 @@ class FirstHand {
     /// Perhaps from inside their own calls; gone with the next deadline.
     std::vector<std::unique_ptr<OutsideFetch>> ended_;
     std::map<directory::LookupId, Digest> asked_;
+    std::uint64_t pulls_begun_ = 0;
     Turn last_first_;  // of those that waited for their turn
     Instant came_{};   // the last chunk of any pull
     directory::LookupId next_ask_ = directory::LookupId{1} << 62U;

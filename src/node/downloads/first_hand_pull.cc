@@ -17,6 +17,7 @@ constexpr std::uint64_t kTellingChunks = 4;       // and of whether it helps mem
 /// Of who has no byte yet: then its client is told to come again. While the others get on it waits longer.
 constexpr Duration kTurnMost = 30s;
 constexpr Duration kTurnLongest = 300s;
+constexpr Duration kBehindMeshMost = 240s;  // so what other nodes fetch sends no client away
 /// Tries are counted as they fail. But two nodes that get next to nothing take the lease from each other before that.
 constexpr Duration kWithoutChunkMost = 90s;
 
@@ -39,20 +40,29 @@ void FirstHand::Pull::has_moved() {
     refused_ = false;
 }
 
+/// Nodes that want the same image each see all of its blobs. So together they keep to the limit of one, without a word
+/// (docs/decisions/0071).
+bool FirstHand::Pull::comes_after(const Pull& other) const {
+    if (other.fetching()) return true;
+    const bool earlier = other.number_ < number_;
+    if (other.queued) return earlier;
+    if (other.granted || other.passes || other.terms.scope != terms.scope) return false;
+    return (earlier || other.seen > 0) && parts_.now() < moved + kBehindMeshMost;
+}
+
 void FirstHand::Pull::begin() {
     stop();
     if (aside) return;
-    // Who has waited longer comes first.
-    const auto is_before = [this](const auto& other) {
-        return other.second->fetching() || (other.second->queued && other.second->since < since);
-    };
+    const auto is_before = [this](const auto& other) { return comes_after(*other.second); };
     queued = static_cast<std::size_t>(std::ranges::count_if(owner_.pulls_, is_before)) >= kFetchesMax;
     count_registry();
     if (queued) {  // another node may have its turn now
         granted = false;
         give_back_lease();
-        wake = parts_.now() + kTurn;
-        const Instant patient = std::min(std::max(moved, owner_.came_) + kTurnMost, moved + kTurnLongest);
+        free = parts_.now();
+        wake = free + kTurn;
+        const Instant others = std::max(owner_.came_, owner_.sibling_came(digest_));
+        const Instant patient = std::min(std::max(moved, others) + kTurnMost, moved + kTurnLongest);
         if (beside || parts_.now() < patient || partial->map().first_missing() > 0) return;
         const std::string what = "too many blobs are being fetched from upstream; " + digest_.str() + " had no turn";
         return owner_.events_.failed(digest_, {Errc::busy, 0, what + ", ask again"});

@@ -17,11 +17,15 @@ class FirstHand::Pull final : public OutsideFetch {
           lease(digest),
           terms{.scope = place_.scope()},
           moved(owner.parts_.now()),
-          since(moved),
-          owner_(owner) {}
+          owner_(owner),
+          number_(owner.pulls_begun_++) {}
 
     /// Begins, or goes on behind the chunks that are here.
     void begin();
+    /// That one has a place among the fetches, at this node or another, or a right to the next.
+    [[nodiscard]] bool comes_after(const Pull& other) const;
+    /// Also while another node has the lease and no chunk has come: each that waits has it for a moment, now and then.
+    [[nodiscard]] bool has_no_turn() const { return queued || (!granted && free > moved); }
     [[nodiscard]] bool hurries() const override { return true; }
 
     /// Those whom the holder of the blob's lease gives nothing choose one of themselves, by a lease of another subject.
@@ -38,7 +42,7 @@ class FirstHand::Pull final : public OutsideFetch {
     bool alone = false;   // what members gave was forged, or the registry lies: all of it comes from there
     NodeId fetcher;       // another node, by the last word of the directory
     Instant moved;        // when a new chunk was last seen
-    const Instant since;  // who came first has its turn first, also when its fetch broke off
+    Instant free{};       // when the lease was last seen to be nobody's, while this waited for its turn
     ChunkIndex seen = 0;  // chunks that were here when the wake was set
     /// When `fetcher` was first seen to be ahead, since `moved`.
     Instant owed = Instant::never();
@@ -83,6 +87,7 @@ class FirstHand::Pull final : public OutsideFetch {
     void begin_anew();
 
     FirstHand& owner_;
+    const std::uint64_t number_;  // who came first has its turn first, also when its fetch broke off
     bool refused_ = false;
     std::optional<ChunkIndex> waits_with_;  // so many chunks, in wait_for_registry()
     Instant waits_until_{};                 // for one more

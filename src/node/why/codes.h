@@ -51,6 +51,7 @@ inline constexpr Code kPeerQuarantined = "peer_quarantined";
 inline constexpr Code kDiskWaits = "disk_waits";
 inline constexpr Code kHeldToRate = "held_to_rate";
 inline constexpr Code kFetchedByOther = "fetched_by_other";
+inline constexpr Code kRegistryQueue = "registry_queue";
 
 // It is not here.
 inline constexpr Code kElsewhere = "held_elsewhere";

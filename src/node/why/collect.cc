@@ -80,6 +80,7 @@ BlobFacts blob_facts(Core& core, const Digest& digest, std::uint64_t wall_ms) {
     if (blob.download) {
         blob.registry_rate = core.downloads().first_hand().rate_of(digest);
         blob.fetcher = core.downloads().first_hand().fetcher_of(digest);
+        blob.queued = core.downloads().first_hand().is_queued(digest);
     }
     blob.mirrored = core.downloads().first_hand().has_registry(digest);
     blob.finishing = core.downloads().finishing(digest);

@@ -160,6 +160,11 @@ void why_coming(const NodeFacts& node, const BlobFacts& blob, Causes& causes) {
                      "Raise or drop `limit` or `mesh-limit` of its [[upstream]], and restart.")
             .with("bytes_per_second", blob.registry_rate);
     }
+    if (blob.queued) {
+        causes.plain(cause::kRegistryQueue,
+                     "It waits for its turn at its registry, behind other blobs that this node wants.",
+                     "Nothing, while those get on: `fastreg why` of one of them tells how fast they come.");
+    }
     if (blob.fetcher) {
         causes.plain(cause::kFetchedByOther,
                      node_in_words(blob.who(*blob.fetcher)) +

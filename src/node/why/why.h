@@ -120,6 +120,7 @@ struct BlobFacts {
     bool mirrored = false;                          // a registry is known to have it
     std::uint64_t registry_rate = 0;                // bytes a second that its registry gives at most; 0: no limit
     std::optional<NodeId> fetcher;                  // another node, which fetches it from there for all
+    bool queued = false;                            // nobody fetches it from there yet: other blobs come first
     bool finishing = false;                         // pulled to the last chunk, and not in its place yet
     std::vector<transfer::Quarantine> quarantines;
     Homes::State copies;
