@@ -88,7 +88,8 @@ bool FirstHand::asks(const Digest& digest) const {
 bool FirstHand::fetches_sibling(const Digest& digest) {
     const Origin::Place* const place = places_->find(digest);
     return place != nullptr && std::ranges::any_of(pulls_, [&, scope = place->scope()](const auto& other) {
-        return other.second->terms.scope == scope && !other.second->beside && asks(other.first);
+        const Pull& pull = *other.second;
+        return pull.terms.scope == scope && !pull.beside && !pull.has_no_turn() && asks(other.first);
     });
 }
 
@@ -340,7 +341,7 @@ void FirstHand::over(const Digest& digest, bool complete) {
     Pull* next = nullptr;  // who has waited longest, and was not woken already
     for (const auto& [other, waiting] : pulls_) {
         const bool sleeps = waiting->queued && waiting->wake > parts_.now() && waiting->wake != Instant::never();
-        if (sleeps && (next == nullptr || next->comes_after(*waiting))) next = waiting.get();
+        if (sleeps && (next == nullptr || next->came_after(*waiting))) next = waiting.get();
     }
     if (next != nullptr) next->wake = Instant{};
 }
@@ -383,15 +384,18 @@ Instant FirstHand::gave(const Digest& digest, ReaderId id) {
     const auto at = pulls_.find(digest);
     if (at == pulls_.end()) return {};
     const Pull& pull = *at->second;
-    if (pull.has_no_turn()) {
-        Instant last = std::max(came_, sibling_came(digest));
-        each_fetch([&](const OutsideFetch& one) { last = std::max(last, one.gave()); });
-        return last;
-    }
     // Where a registry has a limit its blobs wait for each other, also on another node that fetches this one.
     const Pacer* const pacer = pull.origin().pacer();
-    const bool behind_others = !pull.granted && pacer != nullptr && pacer->limited();
-    return behind_others ? parts_.now() : pull.gave();
+    if (!pull.granted && pacer != nullptr && pacer->limited()) return parts_.now();
+    if (!pull.has_no_turn()) return std::max(pull.gave(), pull.free);
+    Instant last = std::max(came_, sibling_came(digest));
+    each_fetch([&](const OutsideFetch& one) { last = std::max(last, one.gave()); });
+    return last;
+}
+
+Instant FirstHand::queued_until(const Digest& digest) const {
+    const auto at = pulls_.find(digest);
+    return at == pulls_.end() ? Instant{} : at->second->free;
 }
 
 std::uint64_t FirstHand::rate_of(const Digest& digest) const {

@@ -62,7 +62,7 @@ class FirstHand {
     void stop_following(const Digest& digest);
     /// This node fetches it, or waits to, or follows one that still does.
     [[nodiscard]] bool asks(const Digest& digest) const;
-    /// The same is true of a blob of its repository that no member has whole.
+    /// A blob of its repository that no member has whole is being fetched, by whichever node.
     [[nodiscard]] bool fetches_sibling(const Digest& digest);
     /// Since ask_beside() its registry has given several chunks, the first of them so long ago or more.
     [[nodiscard]] bool has_given_for(const Digest& digest, Duration time) const;
@@ -82,6 +82,9 @@ class FirstHand {
     /// When there was last a reason to wait for this blob, or this reader of one that passes through: its registry gave
     /// something of it, or of others while it waits for its turn.
     [[nodiscard]] Instant gave(const Digest& digest, ReaderId id);
+
+    /// When it last had to wait for its turn at its registry; zero if it never had to.
+    [[nodiscard]] Instant queued_until(const Digest& digest) const;
 
     /// When a chunk last came of any blob of its repository at that registry: the layers of an image share the links,
     /// and one of them may get nothing for seconds.

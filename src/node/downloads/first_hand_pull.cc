@@ -40,21 +40,30 @@ void FirstHand::Pull::has_moved() {
     refused_ = false;
 }
 
+bool FirstHand::Pull::is_behind_in_node(const Pull& other) const {
+    return other.fetching() || (other.queued && !other.behind_image_ && came_after(other));
+}
+
 /// Nodes that want the same image each see all of its blobs. So together they keep to the limit of one, without a word
 /// (docs/decisions/0071).
-bool FirstHand::Pull::comes_after(const Pull& other) const {
+bool FirstHand::Pull::is_behind_in_image(const Pull& other) const {
+    if (other.terms.scope != terms.scope || other.passes) return false;
     if (other.fetching()) return true;
-    const bool earlier = other.number_ < number_;
-    if (other.queued) return earlier;
-    if (other.granted || other.passes || other.terms.scope != terms.scope) return false;
-    return (earlier || other.seen > 0) && parts_.now() < moved + kBehindMeshMost;
+    if (other.queued) return came_after(other);
+    return !other.granted && (came_after(other) || other.seen > 0);
 }
 
 void FirstHand::Pull::begin() {
     stop();
     if (aside) return;
-    const auto is_before = [this](const auto& other) { return comes_after(*other.second); };
-    queued = static_cast<std::size_t>(std::ranges::count_if(owner_.pulls_, is_before)) >= kFetchesMax;
+    std::size_t in_node = 0;
+    std::size_t in_image = 0;
+    for (const auto& [digest, other] : owner_.pulls_) {
+        if (is_behind_in_node(*other)) ++in_node;
+        if (is_behind_in_image(*other)) ++in_image;
+    }
+    behind_image_ = in_image >= kFetchesMax && parts_.now() < moved + kBehindMeshMost;
+    queued = behind_image_ || in_node >= kFetchesMax;
     count_registry();
     if (queued) {  // another node may have its turn now
         granted = false;

@@ -22,8 +22,7 @@ class FirstHand::Pull final : public OutsideFetch {
 
     /// Begins, or goes on behind the chunks that are here.
     void begin();
-    /// That one has a place among the fetches, at this node or another, or a right to the next.
-    [[nodiscard]] bool comes_after(const Pull& other) const;
+    [[nodiscard]] bool came_after(const Pull& other) const { return other.number_ < number_; }
     /// Also while another node has the lease and no chunk has come: each that waits has it for a moment, now and then.
     [[nodiscard]] bool has_no_turn() const { return queued || (!granted && free > moved); }
     [[nodiscard]] bool hurries() const override { return true; }
@@ -78,6 +77,10 @@ class FirstHand::Pull final : public OutsideFetch {
     void on_not_stored(store::ChunkOutcome outcome, int os_errno) override;
     void on_refused(const Error& error, Duration rest) override;
     bool siblings_came(Instant after) override { return !beside && owner_.sibling_came(digest_) > after; }
+    /// That one has a place among the fetches of this node, or a right to the next.
+    [[nodiscard]] bool is_behind_in_node(const Pull& other) const;
+    /// The same among those of its repository, by whichever node.
+    [[nodiscard]] bool is_behind_in_image(const Pull& other) const;
     void tell_chunk(ChunkIndex chunk);
     /// Chunks are here that this pull has not taken from the registry.
     [[nodiscard]] bool has_second_hand() const;
@@ -88,6 +91,7 @@ class FirstHand::Pull final : public OutsideFetch {
 
     FirstHand& owner_;
     const std::uint64_t number_;  // who came first has its turn first, also when its fetch broke off
+    bool behind_image_ = false;   // queued for that reason: a free place of this node is of no use to it
     bool refused_ = false;
     std::optional<ChunkIndex> waits_with_;  // so many chunks, in wait_for_registry()
     Instant waits_until_{};                 // for one more

@@ -74,7 +74,8 @@ void Downloads::on_deadline(Instant now) {
         const Instant moved = download == downloads_.end() ? Instant{} : download->second.moved;
         const Pacer* const limit = parts_.options.transfer_options.receiving.get();
         const bool held_back = limit != nullptr && !limit->allows(now);
-        const Instant sibling = std::min(first_hand_.sibling_came(stream.digest), stream.since + kBehindSiblingsMost);
+        const Instant since = std::max(stream.since, first_hand_.queued_until(stream.digest));
+        const Instant sibling = std::min(first_hand_.sibling_came(stream.digest), since + kBehindSiblingsMost);
         const Instant gave = held_back ? now : std::max({moved, sibling, first_hand_.gave(stream.digest, id)});
         const Instant until = gave + stream.patience;
         if (until > now) {

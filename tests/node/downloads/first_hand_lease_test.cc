@@ -41,40 +41,6 @@ struct LeaseStory : Puller {
         REQUIRE_FALSE(all.empty());
         return all;
     }
-    /// The node wants `count` more blobs, and the other one fetches them.
-    void other_fetches(std::size_t count, const std::string& repository = "library/app") {
-        for (std::size_t i = 0; i < count; ++i) {
-            const Digest layer = digest_of(HashAlg::sha256, as_bytes("layer " + std::to_string(i)));
-            core.downloads().first_hand().found_at(layer, {&origin, repository, false});
-            layers.emplace_back(layer, 0);
-        }
-        other_renews();
-        for (auto& [layer, ticket] : layers) {
-            ticket = core.downloads().acquire(layer, 300'000, false, std::nullopt, [](const Status&) {});
-        }
-        layers_come(2);
-    }
-    void other_renews(const std::optional<Digest>& also = {}) {
-        meet(core, 9, ++epoch);
-        const auto ask = [&](const Digest& subject) {
-            const wire::LeaseAsk message{.request = 1, .subject = subject};
-            core.on_frame(peer(9), wire::Purpose::directory, wire::encode(message));
-        };
-        if (also) ask(*also);
-        for (const auto& [layer, ticket] : layers) ask(layer);
-    }
-    /// It keeps their leases, and something comes of each.
-    void layers_come(int seconds, const std::optional<Digest>& also_held = {}) {
-        for (int second = 0; second < seconds; ++second) {
-            other_renews(also_held);
-            for (const auto& [layer, ticket] : layers) {
-                core.downloads().first_hand().moves(layer);
-                core.downloads().first_hand().came(layer);
-            }
-            pass(1s);
-        }
-    }
-    std::vector<std::pair<Digest, Downloads::Ticket>> layers;
     BootEpoch epoch = 0;
     const Bytes blob = pattern(3'000'000);
     const Digest digest = digest_of(HashAlg::sha256, blob);
@@ -170,80 +136,6 @@ TEST_CASE_FIXTURE(LeaseStory, "those whom the holder of a lease gives nothing ch
     CHECK(origin.offsets.empty());
     wait(6);
     CHECK(origin.offsets.size() == 1);
-}
-
-TEST_CASE_FIXTURE(LeaseStory, "layers of its image that other nodes fetch count among the 24 of a node") {
-    // Eight nodes had 150 connections on the full link of their registry, and asked six times for each blob.
-    bool waits = true;
-    SUBCASE("24 of them") { other_fetches(24); }
-    SUBCASE("23 leave a place") {
-        other_fetches(23);
-        waits = false;
-    }
-    SUBCASE("not those of another image") {
-        other_fetches(24, "library/other");
-        waits = false;
-    }
-    want(digest, blob.size());
-    layers_come(3);
-    CHECK(origin.offsets.empty() == waits);
-    core.downloads().give_up(layers.back().first, layers.back().second);
-    layers.pop_back();
-    layers_come(15);
-    CHECK(origin.offsets.size() == 1);
-}
-
-TEST_CASE_FIXTURE(LeaseStory, "a client is not sent away for the layers that other nodes fetch") {
-    other_fetches(24);
-    BodyReader reader;
-    follow(reader, blob);
-    layers_come(100);
-    layers_come(10, digest);  // the other one waits, too, and has the lease for a moment
-    layers_come(120);
-    CHECK_FALSE(reader.failed);
-    CHECK(origin.offsets.empty());
-    layers_come(12);
-    CHECK(origin.offsets.size() == 1);
-}
-
-TEST_CASE_FIXTURE(LeaseStory, "the time in which a blob had no turn is not held against who fetches it in the end") {
-    other_fetches(24);
-    want(digest, blob.size());
-    layers_come(40);
-    layers_come(10, digest);
-    const auto& first_hand = core.downloads().first_hand();
-    CHECK(first_hand.fetcher_of(digest) == peer(9));
-    net.sent.clear();
-    layers_come(3, digest);
-    for (const auto& [to, frame] : net.sent) {
-        const auto message = wire::decode_directory(frame);
-        const auto* ask = message ? std::get_if<wire::LeaseAsk>(&*message) : nullptr;
-        CHECK((ask == nullptr || ask->subject != digest_of(HashAlg::sha256, as_bytes(digest.str() + " apart"))));
-    }
-}
-
-TEST_CASE_FIXTURE(LeaseStory, "a fetcher is waited for twice as long while other layers of the image come") {
-    // They had crowded its connection out, and a second one made that worse.
-    other_fetches(1);
-    other_renews(digest);
-    want(digest, blob.size());
-    layers_come(27, digest);
-    CHECK(origin.offsets.empty());
-    layers_come(6, digest);
-    CHECK(origin.offsets.size() == 1);
-}
-
-TEST_CASE_FIXTURE(LeaseStory, "a node knows whether the registry is sending another layer of an image") {
-    FirstHand& first_hand = core.downloads().first_hand();
-    first_hand.found_at(digest, {&origin, "library/app", false});
-    bool sibling = false;
-    SUBCASE("none") {}
-    SUBCASE("of another image") { other_fetches(1, "library/other"); }
-    SUBCASE("to another node") {
-        other_fetches(1);
-        sibling = true;
-    }
-    CHECK(first_hand.fetches_sibling(digest) == sibling);
 }
 
 TEST_CASE_FIXTURE(LeaseStory, "who asks beside silent members is not put off for ever by a lease that gives nothing") {

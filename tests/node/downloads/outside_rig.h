@@ -36,6 +36,7 @@ struct FakeOrigin : Origin {
     [[nodiscard]] Instant rests_until() const override { return {}; }
     [[nodiscard]] MeshLimit mesh_limit() const override { return {digest_of(HashAlg::sha256, as_bytes("x")), rate}; }
     void set_share(Instant, std::uint64_t now) override { share = now; }
+    [[nodiscard]] Pacer* pacer() override { return limit; }
 
     /// What of `bytes` was asked for and not sent yet, in the pieces that libcurl makes; false: it was told to wait,
     /// and not to go on.
@@ -57,6 +58,7 @@ struct FakeOrigin : Origin {
     bool paused = false;
     std::uint64_t rate = 0;  // that all members share
     std::uint64_t share = 0;
+    Pacer* limit = nullptr;
 };
 
 inline Bytes pattern(std::size_t size) {
