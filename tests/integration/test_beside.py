@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import os
 import sys
+import threading
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
@@ -103,6 +104,34 @@ def test_a_crowd_does_not_go_on_waiting_for_a_fetcher_that_has_it_all_and_gives_
             take(node, layer)
         at_once([lambda n=node: after_the_first(n) for node in mesh.nodes])
         equal(upstream.count("GET", digest_of(layer)), 2, "questions to the registry")
+
+
+def test_a_slow_fetcher_does_not_keep_all_places_of_an_image():
+    """It had 24 layers whole, the next ones waited for their turn, and the registry was idle (docs/decisions/0071)."""
+    with mirrored(2, "--replicas", "1", own=("--upload-limit", "1MiB")) as (mesh, upstream):
+        layers = [os.urandom(3_000_000) for _ in range(40)]
+        upstream.push_manifest("library/app", "v1", layers)
+        for node in mesh.nodes:
+            equal(node.get("/v2/library/app/manifests/v1", Accept="*/*").status, 200, "the manifest")
+        upstream.forget()
+        all_have_asked = threading.Event()
+        upstream.goes_on = all_have_asked.is_set
+        with concurrent.futures.ThreadPoolExecutor(64) as clients:
+            taken = [clients.submit(take, mesh[1], layer) for layer in layers[:24]]
+            until(lambda: upstream.open == 24, "the slow node fetches")
+            taken += [clients.submit(take, mesh[2], layer) for layer in layers[:24]]
+            until(lambda: "fetched_by_other" in causes(mesh[2], layers[23]), "the other one follows it")
+            taken += [clients.submit(take, mesh[2], layer) for layer in layers[24:]]
+            until(lambda: "registry_queue" in causes(mesh[2], layers[-1]), "the rest waits")
+            all_have_asked.set()
+            for one in taken:
+                one.result()
+        slowly = mesh[2].json("status")["bytes"]["in"]["peer"]["tcp"]
+        check(slowly < 22_000_000, f"{slowly} bytes came of the slow node: 12 MB do, and 32 did")
+
+
+def causes(node, layer):
+    return [cause["cause"] for cause in node.json("why", digest_of(layer))]
 
 
 def test_the_lease_of_the_slow_member_itself_is_not_waited_out():
