@@ -18,6 +18,33 @@ RegistryLead sending_one_each(Duration time) {
     return lead;
 }
 
+/// A download of 64 chunks from one member, which has given its first ones.
+struct BesideRegistry : CoreRig {
+    BesideRegistry() : CoreRig(64) {
+        start();
+        source(1);
+        wait(50ms);
+        in_order = member_gives();
+        wait(50ms);
+    }
+    /// All that it was asked for. The result is what it is asked for then.
+    std::vector<FetchChunk> member_gives() {
+        const auto asked = all<FetchChunk>();
+        out.clear();
+        for (const FetchChunk& fetch : asked) arrive(fetch);
+        return all<FetchChunk>();
+    }
+    /// The first chunks, much quicker than the member.
+    void registry_gives(ChunkIndex count) {
+        for (ChunkIndex chunk = 0; chunk < count; ++chunk) {
+            wait(100us);
+            const ByteView link = chain.state_before(chunk + 1);
+            core.on_first_hand(now, digest, chunk, Bytes(link.begin(), link.end()), out);
+        }
+    }
+    std::vector<FetchChunk> in_order;  // asked of the member before the registry gave anything
+};
+
 }  // namespace
 
 TEST_CASE("the registry leads while it has the front here sooner than a member") {
@@ -43,56 +70,28 @@ TEST_CASE("what was here when a fetch began says nothing of the registry") {
 }
 
 TEST_CASE("a member is asked from the far end beside a quick registry, and for the front when that falls silent") {
-    CoreRig rig(64);
-    rig.start();
-    rig.source(1);
-    const auto member_gives = [&](const std::vector<FetchChunk>& asked) {
-        rig.out.clear();
-        for (const FetchChunk& fetch : asked) rig.arrive(fetch);
-        return rig.all<FetchChunk>();
-    };
-    rig.wait(50ms);
-    const auto in_order = member_gives(rig.all<FetchChunk>());
-    rig.wait(50ms);
-    for (ChunkIndex chunk = 0; chunk < 30; ++chunk) {
-        rig.wait(100us);
-        const ByteView link = rig.chain.state_before(chunk + 1);
-        rig.core.on_first_hand(rig.now, rig.digest, chunk, Bytes(link.begin(), link.end()), rig.out);
-    }
+    BesideRegistry rig;
+    rig.registry_gives(30);
     const auto beside = rig.all<FetchChunk>();
-    REQUIRE(beside.size() > in_order.size());
+    REQUIRE(beside.size() > rig.in_order.size());
     const auto is_far = [](const FetchChunk& fetch) { return fetch.chunk > 50; };
     CHECK(is_far(beside.back()));
     CHECK(std::ranges::none_of(beside, [](const FetchChunk& fetch) { return fetch.chunk == 30; }));
 
     rig.wait(140ms);
-    const auto alone = member_gives(rig.all<FetchChunk>());
+    const auto alone = rig.member_gives();
     CHECK(std::ranges::any_of(alone, [](const FetchChunk& fetch) { return fetch.chunk == 30; }));
 }
 
 TEST_CASE("a reader of a part that lies ahead of the registry gets it in order") {
     // Its part came from the far end, too, so that it had no byte until all of it was here.
-    CoreRig rig(64);
-    rig.start();
-    rig.source(1);
-    const auto member_gives = [&](const std::vector<FetchChunk>& asked) {
-        rig.out.clear();
-        for (const FetchChunk& fetch : asked) rig.arrive(fetch);
-        return rig.all<FetchChunk>();
-    };
-    rig.wait(50ms);
-    (void)member_gives(rig.all<FetchChunk>());
-    rig.wait(50ms);
-    for (ChunkIndex chunk = 0; chunk < 20; ++chunk) {
-        rig.wait(100us);
-        const ByteView link = rig.chain.state_before(chunk + 1);
-        rig.core.on_first_hand(rig.now, rig.digest, chunk, Bytes(link.begin(), link.end()), rig.out);
-    }
+    BesideRegistry rig;
+    rig.registry_gives(20);
     const auto beside = rig.all<FetchChunk>();
     REQUIRE(beside.back().chunk > 50);
     rig.core.add_reader(rig.now, rig.digest, 1, 25 * kChunkSizeMin, 48 * kChunkSizeMin, rig.out);
     std::vector<ChunkIndex> of_the_part;
-    for (const FetchChunk& fetch : member_gives(rig.all<FetchChunk>())) {
+    for (const FetchChunk& fetch : rig.member_gives()) {
         if (fetch.chunk >= 25 && fetch.chunk < 48) of_the_part.push_back(fetch.chunk);
     }
     REQUIRE(of_the_part.size() >= 2);

@@ -241,7 +241,7 @@ void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseS
     const bool limited = pull.origin().pacer() != nullptr && pull.origin().pacer()->limited();
     if (limited) trust = kTrustLimited;
     if (now < sibling_came(digest) + kTrustMute) trust += kTrustOther;  // other layers may have crowded it out
-    const bool in_vain = now >= std::max(pull.moved, pull.free) + trust;
+    const bool in_vain = now >= std::max(pull.moved, pull.queued_until) + trust;
     const bool lies = parts_.transfer.convicted(now, said.fetcher);
     // It was accused and keeps its lease: so it does not hang, and yet gives nothing.
     const bool mute = pull.terms.stalled && said.fetcher == pull.fetcher && !limited && follows_mute(digest, pull);
@@ -387,7 +387,7 @@ Instant FirstHand::gave(const Digest& digest, ReaderId id) {
     // Where a registry has a limit its blobs wait for each other, also on another node that fetches this one.
     const Pacer* const pacer = pull.origin().pacer();
     if (!pull.granted && pacer != nullptr && pacer->limited()) return parts_.now();
-    if (!pull.has_no_turn()) return std::max(pull.gave(), pull.free);
+    if (!pull.has_no_turn()) return std::max(pull.gave(), pull.queued_until);
     Instant last = std::max(came_, sibling_came(digest));
     each_fetch([&](const OutsideFetch& one) { last = std::max(last, one.gave()); });
     return last;
@@ -395,7 +395,7 @@ Instant FirstHand::gave(const Digest& digest, ReaderId id) {
 
 Instant FirstHand::queued_until(const Digest& digest) const {
     const auto at = pulls_.find(digest);
-    return at == pulls_.end() ? Instant{} : at->second->free;
+    return at == pulls_.end() ? Instant{} : at->second->queued_until;
 }
 
 std::uint64_t FirstHand::rate_of(const Digest& digest) const {

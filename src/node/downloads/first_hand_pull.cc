@@ -68,8 +68,8 @@ void FirstHand::Pull::begin() {
     if (queued) {  // another node may have its turn now
         granted = false;
         give_back_lease();
-        free = parts_.now();
-        wake = free + kTurn;
+        queued_until = parts_.now();
+        wake = queued_until + kTurn;
         const Instant others = std::max(owner_.came_, owner_.sibling_came(digest_));
         const Instant patient = std::min(std::max(moved, others) + kTurnMost, moved + kTurnLongest);
         if (beside || parts_.now() < patient || partial->map().first_missing() > 0) return;

@@ -24,7 +24,7 @@ class FirstHand::Pull final : public OutsideFetch {
     void begin();
     [[nodiscard]] bool came_after(const Pull& other) const { return other.number_ < number_; }
     /// Also while another node has the lease and no chunk has come: each that waits has it for a moment, now and then.
-    [[nodiscard]] bool has_no_turn() const { return queued || (!granted && free > moved); }
+    [[nodiscard]] bool has_no_turn() const { return queued || (!granted && queued_until > moved); }
     [[nodiscard]] bool hurries() const override { return true; }
 
     /// Those whom the holder of the blob's lease gives nothing choose one of themselves, by a lease of another subject.
@@ -41,8 +41,9 @@ class FirstHand::Pull final : public OutsideFetch {
     bool alone = false;   // what members gave was forged, or the registry lies: all of it comes from there
     NodeId fetcher;       // another node, by the last word of the directory
     Instant moved;        // when a new chunk was last seen
-    Instant free{};       // when the lease was last seen to be nobody's, while this waited for its turn
     ChunkIndex seen = 0;  // chunks that were here when the wake was set
+    /// When it last gave the lease back for want of a turn.
+    Instant queued_until{};
     /// When `fetcher` was first seen to be ahead, since `moved`.
     Instant owed = Instant::never();
     /// `fetcher` was silent, and the directory has yet to hear it.
