@@ -246,8 +246,12 @@ class Slow(Fault):
 
     def watch(self, clients):
         lost = super().watch(clients)
-        self.called = [word for word in ("slow", "silent") if self.told(word, min(self.lost), self.living())]
-        return lost
+        end = time.monotonic() + VERDICT
+        while True:
+            self.called = [word for word in ("slow", "silent") if self.told(word, min(self.lost), self.living())]
+            if self.called or time.monotonic() > end:
+                return lost
+            time.sleep(0.2)
 
     def words(self):
         return f"{super().words().rstrip()}; named: {', '.join(self.called) or 'not'}  "

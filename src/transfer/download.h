@@ -249,7 +249,7 @@ class Download {
     void end_request(RequestId id);
     void cancel_request(const Request& request, Outbox& out);
     /// The same, but a peer that has not begun to answer still has to (unanswered.h).
-    void call_off(Instant now, const Request& request, Outbox& out);
+    void call_off(Instant now, const Request& request, Outbox& out, std::optional<Instant> slow_at = {});
     /// The reference is good until the next request begins or ends.
     Request& ask(Instant now, const NodeId& node, ChunkIndex chunk, bool window, bool extra, Outbox& out);
     /// The two halves of ask(), for who changes the order before it goes.
@@ -289,6 +289,8 @@ class Download {
     void on_stored(Instant now, const NodeId& from, ChunkIndex chunk, Outbox& out);
     void on_not_stored(Error error, Outbox& out);
     void on_sample(Instant now, const Request& request);
+    /// Another copy of its chunk has come first. The request ends.
+    void on_overtaken(Instant now, const Request& request, Outbox& out);
 
     // download_chain.cc
     void add_new_links(Neighbour& to, wire::Have& have) const;

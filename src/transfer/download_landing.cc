@@ -52,6 +52,7 @@ void Download::on_sample(Instant now, const Request& request) {
     context_.peer(request.from).on_chunk_arrived(took);
     pacing_.on_sample(took);
     context_.peer(request.from).judge_speed(now, took, 1, pacing_.tau());
+    context_.unanswered.on_chunk_given(now, request.from);
     pacing_.on_arrival(now);
     note_zone_of_chunk(now, request);
     context_.send_window.on_received(now, bytes);
@@ -181,6 +182,17 @@ void Download::on_first_hand(Instant now, ChunkIndex chunk, Bytes end_link, Outb
     on_stored(now, context_.self, chunk, out);
 }
 
+void Download::on_overtaken(Instant now, const Request& request, Outbox& out) {
+    const Duration took = now - request.sent;
+    if (!request.at_peer || took <= pacing_.tau()) return call_off(now, request, out);
+    const double share = static_cast<double>(request.got) / static_cast<double>(grid_.size_of(request.chunk));
+    Peer& late = context_.peer(request.from);
+    late.on_overtaken(took, share);
+    if (request.got < kSignOfLife || !pacing_.measured()) return call_off(now, request, out);
+    late.judge_speed(now, took, share, pacing_.tau());
+    call_off(now, request, out, late.slow_if_unfinished(now, took, pacing_.tau()));
+}
+
 void Download::on_stored(Instant now, const NodeId& from, ChunkIndex chunk, Outbox& out) {
     stored_at_ = context_.any_chunk_stored_at = now;
     context_.standstill.on_bytes(now);
@@ -195,15 +207,7 @@ void Download::on_stored(Instant now, const NodeId& from, ChunkIndex chunk, Outb
         found = false;
         for (const Request& request : requests_.all()) {
             if (request.chunk != chunk) continue;
-            if (request.at_peer && now > request.sent + pacing_.tau()) {
-                const double share = static_cast<double>(request.got) / static_cast<double>(grid_.size_of(chunk));
-                Peer& late = context_.peer(request.from);
-                late.on_overtaken(now - request.sent, share);
-                if (request.got >= kSignOfLife && pacing_.measured()) {
-                    late.judge_speed(now, now - request.sent, share, pacing_.tau());
-                }
-            }
-            call_off(now, request, out);
+            on_overtaken(now, request, out);
             found = true;
             break;
         }

@@ -149,9 +149,9 @@ void Download::cancel_request(const Request& request, Outbox& out) {
     end_request(request.id);
 }
 
-void Download::call_off(Instant now, const Request& request, Outbox& out) {
+void Download::call_off(Instant now, const Request& request, Outbox& out, std::optional<Instant> slow_at) {
     if (request.kept) return cancel_request(request, out);  // its peer was not asked
-    context_.unanswered.call_off(now, request.from, request.id, request.got, out);
+    context_.unanswered.call_off(now, request.from, request.id, request.got, out, slow_at);
     end_request(request.id);
 }
 

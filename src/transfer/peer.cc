@@ -21,7 +21,12 @@ void Peer::on_overtaken(Duration took, double share) {
 
 void Peer::judge_speed(Instant now, Duration took, double share, Duration tau) {
     if (took / share < tau * kUsualWithin) slow_until_ = {};
-    if (took >= std::max(kHiccup, tau * kUsualWithin) && took / share >= tau * kSlowFrom) slow_until_ = now + kToldFor;
+    if (took >= std::max(kHiccup, tau * kUsualWithin) && took / share >= tau * kSlowFrom) name_as_slow(now);
+}
+
+std::optional<Instant> Peer::slow_if_unfinished(Instant now, Duration took, Duration tau) const {
+    if (now < slow_until_ || took < tau * kDoubtFrom) return std::nullopt;
+    return now - took + std::max(kHiccup, tau * kSlowFrom);
 }
 
 void Peer::add_to_service(Duration took) { service_ = service_.count() == 0 ? took : service_ + (took - service_) / 4; }

@@ -6,6 +6,7 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "base/digest.h"
@@ -34,6 +35,10 @@ class Peer {
     void on_overtaken(Duration took, double share);
     /// `share` of a chunk, above zero, came in `took`, where chunks take `tau`. Decides only what operators are told.
     void judge_speed(Instant now, Duration took, double share, Duration tau);
+    /// After that, of a chunk that has not ended: when it will have taken so long that the peer is slow. Nothing where
+    /// the peer is named already, or the chunk is not late enough to be worth its other bytes.
+    [[nodiscard]] std::optional<Instant> slow_if_unfinished(Instant now, Duration took, Duration tau) const;
+    void name_as_slow(Instant now) { slow_until_ = now + kToldFor; }
     /// Until when they are told that it is far slower than the others. A chunk in the usual time ends that.
     [[nodiscard]] Instant slow_until() const { return slow_until_; }
     /// The least round trip seen; zero before the first.
@@ -122,6 +127,7 @@ class Peer {
     void add_to_service(Duration took);
     void end_probation();
 
+    static constexpr int kDoubtFrom = 3;    // tau
     static constexpr int kUsualWithin = 4;  // tau
     static constexpr int kSlowFrom = 12;    // tau for a whole chunk; at 1 % of the speed it is 25 or more
     static constexpr Duration kHiccup = 100ms;

@@ -231,7 +231,8 @@ void Transfer::on_unlike(Instant now, const Digest& digest, std::vector<ChunkInd
 }
 
 void Transfer::on_bytes(Instant now, NodeId from, RequestId request, std::uint64_t n) {
-    impl_->context.unanswered.on_bytes(now, from, request, n);
+    // Its other requests may wait behind one that was called off.
+    if (impl_->context.unanswered.on_bytes(now, from, request, n)) impl_->context.peer(from).on_pause(now);
     for (auto& [digest, download] : impl_->downloads) {
         if (!download->on_bytes(now, from, request, n)) continue;
         download->idle = false;

@@ -20,9 +20,9 @@ void Transfer::Impl::judge_silence(Instant now, Outbox& out) {
         for (const NodeId& node : context.waited_for) context.peer(node).on_pause(now);
         context.unanswered.on_pause(now);
     }
-    for (const NodeId& node : context.unanswered.on_deadline(now, patience_of(context), out)) {
-        context.peer(node).name_as_overdue(now);
-    }
+    const auto verdicts = context.unanswered.on_deadline(now, patience_of(context), out);
+    for (const NodeId& node : verdicts.overdue) context.peer(node).name_as_overdue(now);
+    for (const NodeId& node : verdicts.slow) context.peer(node).name_as_slow(now);
     std::vector<NodeId> gone;
     for (const NodeId& node : context.waited_for) {
         Peer& peer = context.peer(node);

@@ -34,6 +34,16 @@ TEST_CASE("a peer is named as slow for a chunk at a twelfth of the usual pace, u
     CHECK(peer.slow_until() < now);
 }
 
+TEST_CASE("the rest of an overtaken chunk is waited for only if it is late, and its peer is not named yet") {
+    Peer peer{NodeId{}};
+    const Instant now{10'000'000'000};
+    CHECK_FALSE(peer.slow_if_unfinished(now, 299ms, 100ms));
+    CHECK(peer.slow_if_unfinished(now, 300ms, 100ms) == now + 900ms);
+    CHECK(peer.slow_if_unfinished(now, 20ms, 1ms) == now + 80ms);  // a busy machine
+    peer.name_as_slow(now);
+    CHECK_FALSE(peer.slow_if_unfinished(now, 300ms, 100ms));
+}
+
 TEST_CASE("a silent peer is tried with one request at a time until a byte comes") {
     // A stopped process must cost one request now and then, not the pipeline.
     Peer peer{NodeId{}};

@@ -35,6 +35,43 @@ struct Withheld : CoreRig {
     FetchChunk owed;
 };
 
+/// Chunks take 100 ms. Of one, four fifths came at once and then no more; another node has just given it.
+struct HalfWay : CoreRig {
+    HalfWay() {
+        start();
+        source(1);
+        source(2);
+        core.add_reader(now, digest, 1, 0, grid.blob_size(), out);
+        for (std::size_t next = 0; all<Completed>().empty();) {
+            const std::vector<FetchChunk> asked = all<FetchChunk>();
+            wait(100ms);
+            for (; next < asked.size(); ++next) {
+                const FetchChunk& fetch = asked[next];
+                if (owed.request != 0 || fetch.chunk != grid.count() - 1) {
+                    arrive(fetch);
+                    continue;
+                }
+                owed = fetch;
+                sent_at = now - 100ms;
+                core.on_bytes(now, owed.from, owed.request, grid.chunk_size() * 4 / 5);
+            }
+        }
+    }
+    [[nodiscard]] bool called_off() const {
+        return std::ranges::count(all<CancelFetch>(), owed.request, &CancelFetch::request) == 1;
+    }
+    [[nodiscard]] std::vector<NodeId> slow() const {
+        std::vector<NodeId> nodes;
+        for (const PeerTotals& peer : core.peers(now)) {
+            if (peer.slow_until > now) nodes.push_back(peer.node);
+        }
+        return nodes;
+    }
+
+    FetchChunk owed;
+    Instant sent_at;
+};
+
 }  // namespace
 
 TEST_CASE("who withholds a chunk that another node gave is named 2 s later, though the download has ended") {
@@ -71,6 +108,52 @@ TEST_CASE("who answers an overtaken request, however, is not named") {
     CHECK(rig.named().empty());
 }
 
+TEST_CASE("who falls to 1 % in the middle of a chunk is named as slow, though it is never asked again") {
+    // What had come before hid it. Of eight nodes none named it in one run of five.
+    HalfWay rig;
+    rig.wait(rig.sent_at + 1100ms - rig.now);
+    CHECK(rig.slow().empty());
+    CHECK_FALSE(rig.called_off());
+    rig.wait(200ms);
+    CHECK(rig.slow() == std::vector{rig.owed.from});
+    CHECK(rig.called_off());
+    CHECK(rig.core.next_deadline() == Instant::never());
+}
+
+TEST_CASE("a pause in the middle of a chunk makes no peer slow") {
+    HalfWay rig;
+    SUBCASE("the rest comes") { rig.arrive(rig.owed, ChunkOutcome::cancelled); }
+    SUBCASE("it waits for this node") { rig.core.on_bytes(rig.now, rig.owed.from, rig.owed.request, 0); }
+    SUBCASE("this node stands still") { rig.now = rig.now + 3s; }
+    rig.wait(5s);
+    CHECK(rig.slow().empty());
+    CHECK(rig.core.next_deadline() == Instant::never());
+}
+
+TEST_CASE("the rest of an overtaken chunk shares its line with the peer's other chunks") {
+    HalfWay rig;
+    const FetchChunk owed = rig.owed;
+    rig.digest.value[0] = std::byte{2};
+    rig.start();
+    rig.source(std::to_integer<unsigned>(owed.from.bytes[0]));
+    SUBCASE("they wait behind it, and the peer is not silent") {
+        for (int i = 0; i < 7; ++i) {
+            rig.wait(100ms);
+            rig.core.on_bytes(rig.now, owed.from, owed.request, kSignOfLife);
+        }
+        rig.wait(1500ms);
+        CHECK(rig.all<DropLink>().empty());
+        rig.wait(600ms);
+        CHECK(rig.all<DropLink>().size() == 1);
+    }
+    SUBCASE("it waits behind them, and the peer is not slow") {
+        rig.wait(100ms);
+        rig.arrive(rig.all<FetchChunk>().back());
+        rig.wait(1500ms);
+        CHECK(rig.slow().empty());
+    }
+}
+
 TEST_CASE("an overtaken request may wait for those before it and for this node, and not for those after it") {
     const Instant now{1'000'000'000};
     Unanswered unanswered;
@@ -83,7 +166,7 @@ TEST_CASE("an overtaken request may wait for those before it and for this node, 
     unanswered.on_bytes(now + 3s, node(1), 7, 1);  // as good as none
     unanswered.on_end(node(1), 8);
     CHECK(unanswered.next_deadline(two_seconds) == now + 4s);
-    CHECK(unanswered.on_deadline(now + 4s, two_seconds, out) == std::vector{node(1)});
+    CHECK(unanswered.on_deadline(now + 4s, two_seconds, out).overdue == std::vector{node(1)});
 }
 
 TEST_CASE("two requests of each peer stay open, and none whose bytes have begun to come") {
@@ -99,7 +182,7 @@ TEST_CASE("two requests of each peer stay open, and none whose bytes have begun 
     for (std::size_t i = 0; i < 3; ++i) CHECK(std::holds_alternative<DiscardFetch>(out[i]));
     for (std::size_t i = 3; i < 5; ++i) CHECK(std::holds_alternative<CancelFetch>(out[i]));
     unanswered.on_end(node(1), 1);  // to answer one is not enough
-    CHECK(unanswered.on_deadline(now + 2s, two_seconds, out) == std::vector{node(1), node(2)});
+    CHECK(unanswered.on_deadline(now + 2s, two_seconds, out).overdue == std::vector{node(1), node(2)});
 }
 
 TEST_CASE("a late answer sets no deadline in the past") {
