@@ -35,6 +35,11 @@ bool LeaseBook::hangs(Instant now, const Lease& lease, const Terms& terms) const
     return accused && lease.terms.holds && now >= lease.asked + options_.renewal_overdue;
 }
 
+bool LeaseBook::yields(const Lease& lease, const Terms& terms) {
+    const bool accused = terms.unserved && !terms.holds && terms.fence == lease.terms.fence;
+    return accused && lease.terms.holds && lease.terms.yields_at && terms.first >= *lease.terms.yields_at;
+}
+
 std::optional<Word> LeaseBook::word_for(Instant now, const Digest& subject, wire::LeaseScope scope) const {
     for (const wire::LeaseScope about : {scope, reach_of(wire::Told::not_now, scope)}) {
         const auto at = words_.find({subject, about});
@@ -50,11 +55,12 @@ LeaseBook::Verdict LeaseBook::judge(Instant now, const NodeId& asker, const Dige
     Shelf& shelf = terms.is_range() ? ranges_ : in_order_;
     if (const Lease* other = live(now, shelf, subject); other && other->holder != asker) {
         // This owner is new, and gave it to a newcomer before it heard of the one that has come further.
-        const bool ahead = terms.holds && !terms.stalled && !other->renewed && terms.first > other->terms.first;
+        const bool newcomer = !other->renewed && !other->terms.unserved;
+        const bool ahead = newcomer && terms.holds && !terms.stalled && terms.first > other->terms.first;
         if (ahead) terms.fence = std::max(terms.fence, next_fence(other->terms.fence));
         // Two owners gave it while they were apart: each of them chooses the same of the two.
         const bool later = terms.holds && std::tie(terms.fence, asker) > std::tie(other->terms.fence, other->holder);
-        if (!later && !hangs(now, *other, terms)) return {other->holder, other->terms.fence};
+        if (!later && !hangs(now, *other, terms) && !yields(*other, terms)) return {other->holder, other->terms.fence};
     }
     if (const auto word = word_for(now, subject, terms.scope)) return {.holder = {}, .word = *word};
     // The fetch in order waits for nobody: a range that it has come to is its own again.

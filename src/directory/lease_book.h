@@ -54,6 +54,8 @@ class LeaseBook {
     [[nodiscard]] static const Lease* live(Instant now, const Shelf& shelf, const Digest& subject);
     /// By the word of two: it no longer asks here, and answers nothing to the node that asks with `terms`.
     [[nodiscard]] bool hangs(Instant now, const Lease& lease, const Terms& terms) const;
+    /// By its own word and that of the node that asks with `terms`: what it fetches gets to no other.
+    [[nodiscard]] static bool yields(const Lease& lease, const Terms& terms);
     [[nodiscard]] std::optional<Word> word_for(Instant now, const Digest& subject, wire::LeaseScope scope) const;
     [[nodiscard]] Verdict grant(Instant now, Shelf& shelf, const NodeId& asker, const Digest& subject, Terms terms);
     [[nodiscard]] bool has_room_for_lease(Instant now);

@@ -128,6 +128,8 @@ struct DirectoryWriter {
         if (terms.stalled) map.put_bool(10, true);
         if (terms.first != 0) map.put(11, std::uint64_t{terms.first});
         if (terms.end != 0) map.put(12, std::uint64_t{terms.end});
+        if (terms.unserved) map.put_bool(13, true);
+        if (terms.yields_at) map.put(14, std::uint64_t{*terms.yields_at});
     }
     void operator()(const LeaseReply& m) {
         type = kLeaseReply;
@@ -157,7 +159,8 @@ LeaseAsk read_lease_ask(MapReader& in) {
     m.shared = in.boolean(5);
     const auto chunk = [&](int key) { return static_cast<ChunkIndex>(in.number(key, 0, kLeaseChunksMax)); };
     m.terms = {{in.number(6), in.number(7)}, in.number(8, 0, kFenceMax), in.boolean(9), in.boolean(10), chunk(11),
-               chunk(12)};
+               chunk(12), in.boolean(13)};
+    if (in.has(14)) m.terms.yields_at = chunk(14);
     if (m.terms.is_range() && m.terms.first >= m.terms.end) in.reject("a range without a chunk");
     return m;
 }

@@ -156,6 +156,9 @@ struct LeaseTerms {
     bool stalled = false;     // with `holds`: it has not got on since it asked last; else: who has `fence` hangs
     ChunkIndex first = 0;     // the first chunk that it has yet to fetch
     ChunkIndex end = 0;       // behind the last one of a range; 0: all the rest, in order
+    bool unserved = false;    // no chunk comes from who has `fence`, and the asker would fetch them itself
+    /// With `holds`: no node takes its chunks. One that is `unserved`, and whose `first` is no less, gets the lease.
+    std::optional<ChunkIndex> yields_at = {};
     [[nodiscard]] bool is_range() const { return end != 0; }
     bool operator==(const LeaseTerms&) const = default;
 };

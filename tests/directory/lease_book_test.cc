@@ -150,6 +150,33 @@ TEST_CASE("a fetcher that hangs loses its lease when two say so: its owner, and 
     }
 }
 
+TEST_CASE("a fetcher whose chunks get to nobody loses its lease when two say so: itself, and one that wants them") {
+    // The others chose a second fetcher, and the two shared the registry's link.
+    Owner owner;
+    const std::uint64_t fence = owner.ask(1).fence;
+    const Terms admits{.fence = fence, .holds = true, .first = 20, .yields_at = 5};
+    const Terms accuses{.fence = fence, .stalled = true, .first = 5, .unserved = true};
+    CHECK(owner.grants(1, admits));
+    SUBCASE("one other gets it") {
+        CHECK(owner.ask(2, accuses).fence > fence);
+        CHECK_FALSE(owner.grants(3, accuses));
+        CHECK_FALSE(owner.grants(3, {.fence = fence + 1, .first = 5, .unserved = true}));
+        // It took it back, as the one that has come further.
+        CHECK(owner.ask(1, {.fence = fence, .holds = true, .first = 21}).holder == node_id(2));
+    }
+    SUBCASE("not by its own word alone") {
+        CHECK_FALSE(owner.grants(2, {.fence = fence, .stalled = true, .first = 5}));
+    }
+    SUBCASE("not by a word about the one before") { CHECK_FALSE(owner.grants(2, {.first = 5, .unserved = true})); }
+    SUBCASE("not to one that is far behind") {
+        CHECK_FALSE(owner.grants(2, {.fence = fence, .first = 4, .unserved = true}));
+    }
+    SUBCASE("not while some node takes them") {
+        CHECK(owner.grants(1, {.fence = fence, .holds = true}));
+        CHECK_FALSE(owner.grants(2, accuses));
+    }
+}
+
 TEST_CASE("what a registry said holds for who would ask with the same right, and for nobody else") {
     const Terms mine{.scope = {1, 1}}, other_repository{.scope = {1, 2}}, other_account{.scope = {2, 1}};
     Owner owner;

@@ -237,6 +237,12 @@ def test_a_node_that_gives_no_chunk_has_the_lease_of_a_blob():
     check("named: mute" in said, said)
 
 
+def test_a_fetcher_that_gives_no_chunk_leaves_the_registry_to_another():
+    """It went on to the end beside that one, and the registry sent the blob twice."""
+    said = survived("fetcher-mute", "--rate", "20", "--size", "20", "--registry")
+    check(float(re.search(r"^fastreg(?: +\S+){3} +(\S+)", said, re.M)[1]) < 1.9, said)
+
+
 def test_an_interrupted_run_leaves_nothing():
     for number in (signal.SIGINT, signal.SIGTERM):
         rig = in_the_middle_of_a_fan_out()

@@ -28,6 +28,7 @@ test('node', executable(
   'downloads/downloads_test.cc', 'downloads/first_hand_lease_test.cc', 'downloads/first_hand_test.cc', 'downloads/outside_waits_test.cc',
   'downloads/first_hand_queue_test.cc', 'downloads/passing_test.cc', 'downloads/readers_test.cc',
   'downloads/intake_test.cc', 'downloads/slow_members_test.cc', 'downloads/trials_test.cc',
+  'downloads/uptake_test.cc',
   'front/member_proof_test.cc', 'front/upload_proxy_test.cc',
   'gc/gc_test.cc',
   'homes/handoff_test.cc', 'homes/homes_test.cc',

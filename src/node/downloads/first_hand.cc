@@ -115,8 +115,11 @@ void FirstHand::ask_lease(const Digest& digest, Pull& pull) {
     pull.terms.first = pull.partial ? pull.partial->map().first_missing() : 0;
     const bool got_on = pull.take_progress() || pull.aside;
     if (!pull.terms.holds && is_ahead(digest, pull.fetcher)) pull.owed = std::min(pull.owed, parts_.now());
-    const bool accuses = std::exchange(pull.accuses, false) || follows_mute(digest, pull);
+    const bool mute = follows_mute(digest, pull);
+    const bool accuses = std::exchange(pull.accuses, false) || mute;
     pull.terms.stalled = pull.terms.holds ? !got_on : accuses;
+    pull.terms.unserved = !pull.terms.holds && pull.would_fetch_for_all() && (mute || unreachable(pull.fetcher));
+    pull.terms.yields_at = pull.terms.holds ? pull.yields_at() : std::nullopt;
     parts_.directory.ask_lease(parts_.now(), id, pull.lease, pull.terms, parts_.directory_out);
 }
 
@@ -228,10 +231,9 @@ void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseS
     if (pull.alone) return lead(digest, pull);
     if (pull.terms.holds) {
         if (said.by_deputy || said.fence < pull.terms.fence) return lead(digest, pull);
-        // This node stood still, or got nothing, and its successor fetches the rest.
+        // This node stood still, got nothing or gave nothing, and its successor fetches the rest.
         log::info("upstream.lease_lost", {{"digest", digest.brief()}, {"to", said.fetcher.brief()}});
-        pull.stop();
-        pull.has_moved();
+        pull.lose_lease();
     }
     pull.terms.holds = false;
     pull.terms.fence = std::max(pull.terms.fence, said.fence);

@@ -182,6 +182,23 @@ void FirstHand::Pull::go_apart() {
     moved = parts_.now();
 }
 
+std::optional<ChunkIndex> FirstHand::Pull::yields_at() {
+    if (!fetching() || !would_fetch_for_all() || alone || handed_over_) return std::nullopt;
+    auto view = parts_.transfer.status(digest_);
+    if (!view) return std::nullopt;
+    const Instant now = parts_.now();
+    uptake_.look(now, view->chunks.set_count(), std::move(view->neighbours));
+    const double chunks = static_cast<double>(bytes_) / static_cast<double>(grid().chunk_size());
+    return uptake_.yields_at(now, terms.first, first_ < now ? chunks / seconds_of(now - first_) : 0);
+}
+
+void FirstHand::Pull::lose_lease() {
+    if (terms.yields_at) handed_over_ = true;
+    uptake_ = {};
+    stop();
+    has_moved();
+}
+
 void FirstHand::Pull::give_back_lease(directory::Word word) {
     if (terms.fence == 0) terms.holds = false;  // a deputy's: it goes by its holder alone
     parts_.directory.give_back_lease(parts_.now(), lease, terms, word, parts_.directory_out);

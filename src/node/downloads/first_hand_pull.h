@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "node/downloads/first_hand.h"
+#include "node/downloads/uptake.h"
 
 namespace fastreg::node {
 
@@ -32,6 +33,13 @@ class FirstHand::Pull final : public OutsideFetch {
     unsigned apart = 0;      // how often it did
     Digest lease;            // its subject
     directory::Terms terms;  // as they were asked for last, with the fence that was told then
+
+    /// With the lease it would fetch, and keep the chunks for others.
+    [[nodiscard]] bool would_fetch_for_all() const { return partial && !passes && !beside && !aside; }
+    /// Asked with each renewal; see uptake.h.
+    [[nodiscard]] std::optional<ChunkIndex> yields_at();
+    /// A successor has the lease.
+    void lose_lease();
 
     bool granted = false;
     bool queued = false;  // for its turn
@@ -94,6 +102,8 @@ class FirstHand::Pull final : public OutsideFetch {
     const std::uint64_t number_;  // who came first has its turn first, also when its fetch broke off
     bool behind_image_ = false;   // queued for that reason: a free place of this node is of no use to it
     bool refused_ = false;
+    Uptake uptake_;
+    bool handed_over_ = false;  // once: where no node reaches another, the lease would go round
     std::optional<ChunkIndex> waits_with_;  // so many chunks, in wait_for_registry()
     Instant waits_until_{};                 // for one more
     ChunkIndex fetched_ = 0;  // chunks that it has taken from the registry

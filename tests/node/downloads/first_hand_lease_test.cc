@@ -22,6 +22,19 @@ struct LeaseStory : Puller {
         core.on_transfer(peer(9), map);
         core.on_transfer(peer(9), wire::ChainPage{digest, map.size, 0, Bytes(32)});
     }
+    void other_has_chunks(const Digest& of, ChunkIndex count) {
+        wire::Map map{of, blob.size(), false, false, false, ChunkMap(ChunkGrid(blob.size()).count()), {}};
+        for (ChunkIndex i = 0; i < count; ++i) map.chunks.set(i);
+        core.on_transfer(peer(9), wire::Interest{of, map.size, 1});
+        core.on_transfer(peer(9), map);
+    }
+    /// With the other one a member, a subject of which this node is the first owner: no deputy answers.
+    Digest owned_here() {
+        meet(core, 9);
+        Digest own = digest;
+        while (core.directory().owners(own).front() == peer(9)) own = digest_of(HashAlg::sha256, as_bytes(own.str()));
+        return own;
+    }
     /// What the node asked other owners for in the next second.
     std::vector<directory::Terms> renewals(bool bytes_come) {
         net.sent.clear();
@@ -215,9 +228,7 @@ TEST_CASE_FIXTURE(LeaseStory, "who follows a fetcher does not take its place at 
 }
 
 TEST_CASE_FIXTURE(LeaseStory, "a lease that runs out is not taken at once while its holder shares the blob out") {
-    meet(core, 9);
-    Digest own = digest;  // of which this node is the first owner: no deputy answers
-    while (core.directory().owners(own).front() == peer(9)) own = digest_of(HashAlg::sha256, as_bytes(own.str()));
+    const Digest own = owned_here();
     other_asks(own);
     want(own, blob.size());
     pass(500ms);
@@ -239,9 +250,7 @@ TEST_CASE_FIXTURE(LeaseStory, "a lease that runs out is not taken at once while 
 
 TEST_CASE_FIXTURE(LeaseStory, "who is not answered by a fetcher that renews its lease no more takes its place") {
     // All waited until gossip called it dead.
-    meet(core, 9);
-    Digest own = digest;  // of which this node is the first owner: no deputy answers
-    while (core.directory().owners(own).front() == peer(9)) own = digest_of(HashAlg::sha256, as_bytes(own.str()));
+    const Digest own = owned_here();
     other_asks(own, {.fence = 1, .holds = true});
     want(own, blob.size());
     pass(500ms);
@@ -281,6 +290,77 @@ TEST_CASE_FIXTURE(LeaseStory, "fetchers that renew their leases and answer no re
     CHECK(origin.offsets.empty());
     wait(held.size() == 1 ? 1500ms : 5s);
     CHECK(origin.offsets.size() == 1);
+}
+
+TEST_CASE_FIXTURE(LeaseStory, "a fetcher whose chunks nobody takes leaves the registry to one that gets none, once") {
+    // It went on beside their fetcher, and all had half of the registry's link.
+    const Digest own = owned_here();
+    std::size_t sent = 0;
+    const auto fetch_for = [&](Duration span, bool taken) {
+        for (; span > 0ms; span -= 100ms) {
+            REQUIRE(origin.receiver != nullptr);
+            (void)origin.receiver->on_bytes(ByteView(blob).subspan(sent, 30'000));
+            sent += 30'000;
+            if (taken) other_has_chunks(own, ChunkGrid(blob.size()).index_at(sent));
+            pass(100ms);
+        }
+    };
+    const auto other_gets_none = [&](std::uint64_t fence, ChunkIndex first) {
+        const directory::Terms terms{.fence = fence, .first = first, .unserved = true};
+        const wire::LeaseAsk ask{.request = 1, .subject = own, .terms = terms};
+        core.on_frame(peer(9), wire::Purpose::directory, wire::encode(ask));
+        for (int step = 0; step < 4 && origin.receiver != nullptr; ++step) fetch_for(100ms, false);
+    };
+    want(own, blob.size());
+    pass(500ms);
+    SUBCASE("not while a neighbour gets on") {
+        fetch_for(2s, true);
+        other_gets_none(1, 0);
+        CHECK(origin.receiver != nullptr);
+    }
+    SUBCASE("else it does") {
+        fetch_for(2s, false);
+        other_gets_none(1, 0);
+        REQUIRE(origin.receiver == nullptr);
+        CHECK_FALSE(ended);
+        pass(12s);  // the other one gives nothing either, and its lease runs out
+        REQUIRE(origin.offsets.size() == 2);
+        sent = origin.offsets.back();
+        fetch_for(2s, false);
+        other_gets_none(3, 9);
+        CHECK(origin.receiver != nullptr);
+    }
+}
+
+TEST_CASE_FIXTURE(LeaseStory, "who gets nothing of a fetcher that says so too takes its lease, and not a second one") {
+    const Digest own = owned_here();
+    const auto other_renews = [&] {
+        const directory::Terms terms{.fence = 1, .holds = true, .first = 9, .yields_at = 0};
+        const wire::LeaseAsk ask{.request = 1, .subject = own, .terms = terms};
+        core.on_frame(peer(9), wire::Purpose::directory, wire::encode(ask));
+    };
+    other_renews();
+    want(own, blob.size());
+    pass(500ms);
+    bool firewall = false;
+    SUBCASE("it is behind a firewall") { firewall = true; }
+    SUBCASE("it answers no request") {
+        wire::Map map{own, blob.size(), false, false, true, ChunkMap(ChunkGrid(blob.size()).count()), {}};
+        map.chunks.set(0);
+        core.on_transfer(peer(9), wire::Interest{own, map.size, 1});
+        core.on_transfer(peer(9), map);
+        core.on_transfer(peer(9), wire::ChainPage{own, map.size, 0, Bytes(32)});
+    }
+    for (int step = 0; step < 12 && origin.offsets.empty(); ++step) {
+        other_renews();
+        if (firewall) core.on_data_link_down(peer(9));
+        pass(300ms);
+    }
+    REQUIRE(origin.offsets.size() == 1);
+    net.sent.clear();
+    other_renews();
+    const auto reply = wire::decode_directory(net.sent.at(0).second);
+    CHECK(std::get<wire::LeaseReply>(reply.value()).holder == core.gossip().self().id);
 }
 
 TEST_CASE_FIXTURE(LeaseStory, "a fetcher that once was silent is waited for while its registry gives it nothing") {
