@@ -10,9 +10,9 @@ from . import tree
 from .runner import OutOfTime
 
 
-def python_tests(runner, tally, folder, env=None, at_once=1, without=()):
+def python_tests(runner, tally, folder, env=None, at_once=1, without=(), beside=()):
     """Every tests/<folder>/test_*.py, a program that ends with 'N passed, N failed'; `at_once` of them at a time. `env`
-    may be a function of the path; `without` names files."""
+    may be a function of the path; `without` names files. So does `beside`: those run one by one beside the others."""
     files = sorted(path for path in glob.glob(f"{tree.ROOT}/tests/{folder}/test_*.py")
                    if os.path.basename(path) not in without)
     if not files:
@@ -26,12 +26,19 @@ def python_tests(runner, tally, folder, env=None, at_once=1, without=()):
             return late
 
     late = None
-    with concurrent.futures.ThreadPoolExecutor(at_once) as pool:
-        for path, answer in zip(files, pool.map(run, files)):
+    pool, side = concurrent.futures.ThreadPoolExecutor(at_once), concurrent.futures.ThreadPoolExecutor(1)
+    try:
+        begun = [(side if os.path.basename(path) in beside else pool).submit(run, path) for path in files]
+        for path, answer in zip(files, map(concurrent.futures.Future.result, begun)):
             if isinstance(answer, OutOfTime):
                 late = answer
             else:
                 count_python(tally, os.path.relpath(path, tree.ROOT), *answer)
+    finally:
+        for lane in (pool, side):
+            lane.shutdown(wait=False, cancel_futures=True)  # when interrupted, neither begins another file
+        for lane in (pool, side):
+            lane.shutdown()
     if late:
         raise late
 
