@@ -53,21 +53,28 @@ LeaseBook::Verdict LeaseBook::judge(Instant now, const NodeId& asker, const Dige
         if (terms.first <= front->terms.first) return {front->holder, front->terms.fence, true};
     }
     Shelf& shelf = terms.is_range() ? ranges_ : in_order_;
+    bool succeeds = false;
     if (const Lease* other = live(now, shelf, subject); other && other->holder != asker) {
         // This owner is new, and gave it to a newcomer before it heard of the one that has come further.
-        const bool newcomer = !other->renewed && !other->terms.unserved;
+        const bool newcomer = !other->renewed && !other->succeeds;
         const bool ahead = newcomer && terms.holds && !terms.stalled && terms.first > other->terms.first;
         if (ahead) terms.fence = std::max(terms.fence, next_fence(other->terms.fence));
         // Two owners gave it while they were apart: each of them chooses the same of the two.
         const bool later = terms.holds && std::tie(terms.fence, asker) > std::tie(other->terms.fence, other->holder);
-        if (!later && !hangs(now, *other, terms) && !yields(*other, terms)) return {other->holder, other->terms.fence};
+        succeeds = yields(*other, terms);
+        if (!later && !succeeds && !hangs(now, *other, terms)) {
+            const ChunkIndex first = terms.holds ? other->terms.first : 0;
+            return {.holder = other->holder, .fence = other->terms.fence, .first = first};
+        }
     }
     if (const auto word = word_for(now, subject, terms.scope)) return {.holder = {}, .word = *word};
     // The fetch in order waits for nobody: a range that it has come to is its own again.
     if (const auto range = ranges_.find(subject); range != ranges_.end() && !terms.is_range()) {
         if (range->second.terms.first <= terms.first) range->second.until = now;
     }
-    return grant(now, shelf, asker, subject, terms);
+    const Verdict verdict = grant(now, shelf, asker, subject, terms);
+    if (succeeds) shelf.at(subject).succeeds = true;
+    return verdict;
 }
 
 LeaseBook::Verdict LeaseBook::grant(Instant now, Shelf& shelf, const NodeId& asker, const Digest& subject,

@@ -21,6 +21,7 @@ class LeaseBook {
         std::uint64_t fence = 0;
         bool covered = false;  // of a range: the holder has it, or is about to, by its lease in order
         Word word = {};
+        ChunkIndex first = 0;  // of another holder, to one that thinks it holds the lease
     };
     /// Who may fetch it from now on, or why nobody has to. A full book grants without keeping it: others may then, too.
     [[nodiscard]] Verdict judge(Instant now, const NodeId& asker, const Digest& subject, Terms terms);
@@ -40,9 +41,10 @@ class LeaseBook {
     struct Lease {
         NodeId holder;
         Instant until;
-        Terms terms;           // its fence stays when it has ended: the next one is higher
-        bool renewed = false;  // the holder asks again and again
-        Instant asked{};       // last
+        Terms terms;            // its fence stays when it has ended: the next one is higher
+        bool renewed = false;   // the holder asks again and again
+        Instant asked{};        // last
+        bool succeeds = false;  // one that has yielded, and is ahead
     };
     struct Said {
         wire::Told told = wire::Told::nothing;

@@ -45,6 +45,7 @@ wire::LeaseReply Leases::answer(Instant now, const NodeId& asker, const wire::Le
     reply.told_for_ms = static_cast<std::uint64_t>(millis_of(verdict.word.lives));
     reply.fence = verdict.fence;
     reply.covered = verdict.covered;
+    reply.first = verdict.first;
     return reply;
 }
 
@@ -64,7 +65,8 @@ LeaseSaid Leases::said(const Question& question, const wire::LeaseReply& reply) 
             reply.share,
             reply.fence,
             reply.covered,
-            question.by_deputy};
+            question.by_deputy,
+            reply.first};
 }
 
 void Leases::give_back(Instant now, const Digest& subject, const Terms& terms, Word word, Outbox& out) {

@@ -103,6 +103,7 @@ struct LeaseSaid {
     std::uint64_t fence = 0;  // of the fetcher's lease; who holds one with a lower fence has lost it
     bool covered = false;     // of a range: the fetcher has it, or is about to
     bool by_deputy = false;   // an owner of higher rank did not answer in time, and may say otherwise
+    ChunkIndex first = 0;     // see wire::LeaseReply
 };
 
 using Action = std::variant<Send, Found, LookupFailed, LeaseSaid>;

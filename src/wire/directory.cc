@@ -139,6 +139,7 @@ struct DirectoryWriter {
         if (m.share != 0) map.put(5, m.share);
         if (m.fence != 0) map.put(6, m.fence);
         if (m.covered) map.put_bool(7, true);
+        if (m.first != 0) map.put(8, std::uint64_t{m.first});
     }
     void put_told(Told told, std::uint64_t for_ms) {
         if (told != Told::nothing) map.put(3, static_cast<std::uint64_t>(told)).put(4, for_ms);
@@ -171,6 +172,7 @@ LeaseReply read_lease_reply(MapReader& in) {
     m.share = in.number(5, 0, kWholeShare);
     m.fence = in.number(6, 0, kFenceMax);
     m.covered = in.boolean(7);
+    m.first = static_cast<ChunkIndex>(in.number(8, 0, kLeaseChunksMax));
     return m;
 }
 

@@ -185,6 +185,7 @@ struct LeaseReply {
     std::uint64_t share = 0;        // of what is shared, kWholeShare at most
     std::uint64_t fence = 0;        // of the holder's lease: higher than that of each one before it
     bool covered = false;           // of a range: the holder has it, or is about to, by its lease in order
+    ChunkIndex first = 0;           // that the holder has yet to fetch, by its last word; told to other holders
     bool operator==(const LeaseReply&) const = default;
 };
 

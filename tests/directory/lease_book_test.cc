@@ -177,6 +177,12 @@ TEST_CASE("a fetcher whose chunks get to nobody loses its lease when two say so:
     }
 }
 
+TEST_CASE("to be unserved is no right against a fetcher that a new owner has yet to hear of") {
+    Owner owner;
+    CHECK(owner.grants(2, {.fence = 1, .unserved = true}));
+    CHECK(owner.grants(1, {.fence = 1, .holds = true, .first = 20}));
+}
+
 TEST_CASE("what a registry said holds for who would ask with the same right, and for nobody else") {
     const Terms mine{.scope = {1, 1}}, other_repository{.scope = {1, 2}}, other_account{.scope = {2, 1}};
     Owner owner;

@@ -49,6 +49,7 @@ TEST_CASE("every directory message survives the wire") {
         LeaseAsk{.request = 14, .subject = digest("a"), .terms = {{UINT64_MAX, 7}, kFenceMax, true, true, 3, 262'144}},
         LeaseAsk{.request = 15, .subject = digest("a"), .terms = {.unserved = true}},
         LeaseAsk{.request = 16, .subject = digest("a"), .terms = {.holds = true, .yields_at = 0}},
+        LeaseReply{.request = 16, .subject = digest("a"), .holder = node(4), .first = 262'144},
         LeaseReply{.request = 14, .subject = digest("a"), .holder = node(4), .fence = kFenceMax, .covered = true},
     };
     for (const auto& message : messages) {

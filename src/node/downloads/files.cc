@@ -52,6 +52,7 @@ std::shared_ptr<store::File> Downloads::open_file(const Digest& digest) {
 }
 
 void Downloads::serve(const transfer::ServeChunk& action) {
+    first_hand_.taken(action.digest);
     if (auto file = open_file(action.digest)) return send(action, std::move(file));
     const auto [waiting, is_first] = opening_.try_emplace(action.digest);
     waiting->second.chunks.push_back(action);

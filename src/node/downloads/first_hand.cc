@@ -19,6 +19,8 @@ constexpr Duration kTrustOther = 15s;         // the lease of one that died is f
 constexpr std::uint64_t kSlowLine = 100'000;  // bytes a second
 constexpr Duration kTrustLimited = 60s;       // where the registry has a limit: its blobs wait for each other
 constexpr Duration kTrustOverGrant = 4s;      // since the last chunk: a lease that seems needless is given back
+constexpr Duration kTrustSuccessor = 5s;      // by who has yielded to it, and waits until it has caught up
+constexpr Duration kLookAtSuccessor = 100ms;  // in its first second: until it is seen to get on, both fetch
 constexpr std::size_t kPassagesMax = 16;      // each keeps a connection for as long as its client takes
 /// Links to a node keep failing for so long, with no longer pause: had it died, its lease would be free by then.
 constexpr Duration kUnreachable = 2500ms;
@@ -225,12 +227,20 @@ void FirstHand::lead(const Digest& digest, Pull& pull) {
     if (pull.partial) pull.begin();
 }
 
+void FirstHand::lead_beside(const Digest& digest, Pull& pull) {
+    const Instant now = parts_.now();
+    parts_.transfer.on_holder(now, digest, {pull.successor.node, false}, parts_.transfer_out);
+    lead(digest, pull);
+    if (now < pull.successor.heard + kWaitForOther) pull.wake = std::min(pull.wake, now + kLookAtSuccessor);
+}
+
 /// Another node has the lease.
 void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseSaid& said) {
     const Instant now = parts_.now();
     if (pull.alone) return lead(digest, pull);
     if (pull.terms.holds) {
         if (said.by_deputy || said.fence < pull.terms.fence) return lead(digest, pull);
+        if (pull.waits_to_hand_over(said)) return lead_beside(digest, pull);
         // This node stood still, got nothing or gave nothing, and its successor fetches the rest.
         log::info("upstream.lease_lost", {{"digest", digest.brief()}, {"to", said.fetcher.brief()}});
         pull.lose_lease();
@@ -256,7 +266,7 @@ void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseS
         pull.go_apart();
         return ask_lease(digest, pull);
     }
-    if (in_vain || lies) return lead(digest, pull);
+    if (in_vain || lies || (pull.handed_over && now >= pull.moved + kTrustSuccessor)) return lead(digest, pull);
     pull.granted = false;
     if (std::exchange(pull.fetcher, said.fetcher) != said.fetcher) pull.owed = Instant::never();
     pull.wake = now + kWaitForOther;
@@ -313,6 +323,10 @@ void FirstHand::passes(const Digest& digest) {
 
 void FirstHand::moves(const Digest& digest) {
     if (const auto at = pulls_.find(digest); at != pulls_.end()) at->second->has_moved();
+}
+
+void FirstHand::taken(const Digest& digest) {
+    if (const auto at = pulls_.find(digest); at != pulls_.end()) at->second->uptake.on_taken(parts_.now());
 }
 
 void FirstHand::came(const Digest& digest) {

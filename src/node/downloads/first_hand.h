@@ -50,6 +50,8 @@ class FirstHand {
     void passes(const Digest& digest);
     /// A member gives of what passes through.
     void moves(const Digest& digest);
+    /// A chunk of it begins to go to a member.
+    void taken(const Digest& digest);
     /// A chunk of it came, from wherever.
     void came(const Digest& digest);
     /// It has ended, well or not.
@@ -129,6 +131,8 @@ class FirstHand {
     [[nodiscard]] bool follows_whole(const Digest& digest, const Pull& pull) const;
     void hear_word(const Digest& digest, Pull& pull, directory::Word word);
     void lead(const Digest& digest, Pull& pull);
+    /// It is fetching, and has yielded its lease.
+    void lead_beside(const Digest& digest, Pull& pull);
     void follow(const Digest& digest, Pull& pull, const directory::LeaseSaid& said);
     /// When links for chunks to one node failed, one after the other.
     struct Outage {

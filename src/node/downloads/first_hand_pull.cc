@@ -121,6 +121,7 @@ void FirstHand::Pull::on_chunk(ChunkIndex chunk) {
         bytes_ += grid().size_of(chunk);
     }
     owner_.came_ = moved;
+    uptake.on_fetched(moved);
     refutes_members(chunk) ? begin_anew() : tell_chunk(chunk);
 }
 
@@ -183,18 +184,23 @@ void FirstHand::Pull::go_apart() {
 }
 
 std::optional<ChunkIndex> FirstHand::Pull::yields_at() {
-    if (!fetching() || !would_fetch_for_all() || alone || handed_over_) return std::nullopt;
-    auto view = parts_.transfer.status(digest_);
-    if (!view) return std::nullopt;
+    if (!fetching() || !would_fetch_for_all() || alone || handed_over) return std::nullopt;
     const Instant now = parts_.now();
-    uptake_.look(now, view->chunks.set_count(), std::move(view->neighbours));
     const double chunks = static_cast<double>(bytes_) / static_cast<double>(grid().chunk_size());
-    return uptake_.yields_at(now, terms.first, first_ < now ? chunks / seconds_of(now - first_) : 0);
+    const auto at = uptake.yields_at(now, terms.first, first_ < now ? chunks / seconds_of(now - first_) : 0);
+    offered_ |= at.has_value();
+    return at;
+}
+
+bool FirstHand::Pull::waits_to_hand_over(const directory::LeaseSaid& said) {
+    if (!offered_ || !fetching() || owner_.is_ahead(digest_, said.fetcher)) return false;
+    if (successor.node != said.fetcher) successor = {said.fetcher, said.first, parts_.now()};
+    const auto view = parts_.transfer.status(digest_);
+    return said.first <= successor.first || !view || !view->neighbours.contains(said.fetcher);
 }
 
 void FirstHand::Pull::lose_lease() {
-    if (terms.yields_at) handed_over_ = true;
-    uptake_ = {};
+    handed_over |= std::exchange(offered_, false);
     stop();
     has_moved();
 }

@@ -38,8 +38,18 @@ class FirstHand::Pull final : public OutsideFetch {
     [[nodiscard]] bool would_fetch_for_all() const { return partial && !passes && !beside && !aside; }
     /// Asked with each renewal; see uptake.h.
     [[nodiscard]] std::optional<ChunkIndex> yields_at();
+    /// It may have yielded to the node that an owner names, which has yet to get on, or to become a neighbour: the
+    /// registry may refuse it, or its links be broken.
+    [[nodiscard]] bool waits_to_hand_over(const directory::LeaseSaid& said);
     /// A successor has the lease.
     void lose_lease();
+    bool handed_over = false;  // once: where no node reaches another, the lease would go round
+    Uptake uptake;
+    struct Successor {
+        NodeId node;
+        ChunkIndex first = 0;  // when this node heard of it,
+        Instant heard{};       // which was then
+    } successor;
 
     bool granted = false;
     bool queued = false;  // for its turn
@@ -102,8 +112,7 @@ class FirstHand::Pull final : public OutsideFetch {
     const std::uint64_t number_;  // who came first has its turn first, also when its fetch broke off
     bool behind_image_ = false;   // queued for that reason: a free place of this node is of no use to it
     bool refused_ = false;
-    Uptake uptake_;
-    bool handed_over_ = false;  // once: where no node reaches another, the lease would go round
+    bool offered_ = false;  // its lease, by yields_at()
     std::optional<ChunkIndex> waits_with_;  // so many chunks, in wait_for_registry()
     Instant waits_until_{};                 // for one more
     ChunkIndex fetched_ = 0;  // chunks that it has taken from the registry

@@ -3,7 +3,7 @@
 // (docs/decisions/0073). A value.
 #pragma once
 
-#include <map>
+#include <algorithm>
 #include <optional>
 
 #include "base/ids.h"
@@ -13,16 +13,29 @@ namespace fastreg::node {
 
 class Uptake {
   public:
-    /// How many chunks this node has, and each of its neighbours.
-    void look(Instant now, ChunkIndex own, std::map<NodeId, ChunkIndex> neighbours);
+    /// A chunk has come from the registry.
+    void on_fetched(Instant now) { untaken_since_ = std::min(untaken_since_, now); }
+    /// One begins to go to a member. The maps of neighbours would not show it: none tells of a chunk to who has it.
+    void on_taken(Instant now) {
+        if (taken_at_) interval_ = std::max(now - *taken_at_, interval_ / 2);
+        taken_at_ = now;
+        untaken_since_ = Instant::never();
+    }
 
-    /// While nobody gets on: the chunk that a successor has to have come to, or this node would wait long for it.
+    /// While nobody takes any: the chunk that a successor has to have come to, or this node would wait long for it.
     /// This node has come to `first`, at `rate` chunks a second.
-    [[nodiscard]] std::optional<ChunkIndex> yields_at(Instant now, ChunkIndex first, double rate) const;
+    [[nodiscard]] std::optional<ChunkIndex> yields_at(Instant now, ChunkIndex first, double rate) const {
+        if (untaken_since_ > now - std::max(kUntakenAfter, 2 * interval_)) return std::nullopt;
+        return first - static_cast<ChunkIndex>(std::min<double>(first, rate * seconds_of(kLeadMost)));
+    }
 
   private:
-    Instant taken_at_ = Instant::never();
-    std::map<NodeId, ChunkIndex> neighbours_;  // at the last look
+    static constexpr Duration kUntakenAfter = 1s;  // the others give a fetcher up after 1.5 s; it tells every 300 ms
+    static constexpr Duration kLeadMost = 4s;      // so long a successor takes to catch up; a client waits for 8 s
+
+    Instant untaken_since_ = Instant::never();
+    std::optional<Instant> taken_at_;
+    Duration interval_{};  // the longest of late between two that were taken
 };
 
 }  // namespace fastreg::node

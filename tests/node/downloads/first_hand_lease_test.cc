@@ -22,12 +22,6 @@ struct LeaseStory : Puller {
         core.on_transfer(peer(9), map);
         core.on_transfer(peer(9), wire::ChainPage{digest, map.size, 0, Bytes(32)});
     }
-    void other_has_chunks(const Digest& of, ChunkIndex count) {
-        wire::Map map{of, blob.size(), false, false, false, ChunkMap(ChunkGrid(blob.size()).count()), {}};
-        for (ChunkIndex i = 0; i < count; ++i) map.chunks.set(i);
-        core.on_transfer(peer(9), wire::Interest{of, map.size, 1});
-        core.on_transfer(peer(9), map);
-    }
     /// With the other one a member, a subject of which this node is the first owner: no deputy answers.
     Digest owned_here() {
         meet(core, 9);
@@ -57,6 +51,47 @@ struct LeaseStory : Puller {
     BootEpoch epoch = 0;
     const Bytes blob = pattern(3'000'000);
     const Digest digest = digest_of(HashAlg::sha256, blob);
+};
+
+/// This node fetches, and is the first owner of its lease.
+struct Yielding : LeaseStory {
+    Yielding() {
+        want(own, blob.size());
+        pass(500ms);
+    }
+    /// While it does.
+    void fetch_for(Duration span) {
+        for (; span > 0ms && origin.receiver != nullptr; span -= 100ms) {
+            (void)origin.receiver->on_bytes(ByteView(blob).subspan(sent, 30'000));
+            sent += 30'000;
+            pass(100ms);
+        }
+    }
+    void other_says(directory::Terms terms, wire::Told told = wire::Told::nothing) {
+        const bool done = told != wire::Told::nothing;
+        const wire::LeaseAsk ask{1, own, done, told, done ? 60'000U : 0U, false, terms};
+        core.on_frame(peer(9), wire::Purpose::directory, wire::encode(ask));
+    }
+    void other_gives_back() {
+        core.on_frame(peer(9), wire::Purpose::directory, wire::encode(wire::LeaseAsk{0, own, true}));
+    }
+    void other_is_neighbour() { core.on_transfer(peer(9), wire::Interest{own, blob.size(), 1}); }
+    /// It asks for the lease that has `fence`, and a little later has come from one chunk to the other.
+    void other_takes_over(std::uint64_t fence, ChunkIndex from, ChunkIndex first) {
+        other_says({.fence = fence, .first = from, .unserved = true});
+        fetch_for(400ms);
+        other_says({.first = first});
+        fetch_for(400ms);
+    }
+    void hand_over() {
+        other_is_neighbour();
+        fetch_for(2s);
+        other_takes_over(1, 0, 1);
+        REQUIRE(origin.receiver == nullptr);
+    }
+
+    const Digest own = owned_here();
+    std::size_t sent = 0;
 };
 
 }  // namespace
@@ -292,44 +327,52 @@ TEST_CASE_FIXTURE(LeaseStory, "fetchers that renew their leases and answer no re
     CHECK(origin.offsets.size() == 1);
 }
 
-TEST_CASE_FIXTURE(LeaseStory, "a fetcher whose chunks nobody takes leaves the registry to one that gets none, once") {
+TEST_CASE_FIXTURE(Yielding, "a fetcher whose chunks nobody takes leaves the registry to one that gets none") {
     // It went on beside their fetcher, and all had half of the registry's link.
-    const Digest own = owned_here();
-    std::size_t sent = 0;
-    const auto fetch_for = [&](Duration span, bool taken) {
-        for (; span > 0ms; span -= 100ms) {
-            REQUIRE(origin.receiver != nullptr);
-            (void)origin.receiver->on_bytes(ByteView(blob).subspan(sent, 30'000));
-            sent += 30'000;
-            if (taken) other_has_chunks(own, ChunkGrid(blob.size()).index_at(sent));
-            pass(100ms);
-        }
-    };
-    const auto other_gets_none = [&](std::uint64_t fence, ChunkIndex first) {
-        const directory::Terms terms{.fence = fence, .first = first, .unserved = true};
-        const wire::LeaseAsk ask{.request = 1, .subject = own, .terms = terms};
-        core.on_frame(peer(9), wire::Purpose::directory, wire::encode(ask));
-        for (int step = 0; step < 4 && origin.receiver != nullptr; ++step) fetch_for(100ms, false);
-    };
-    want(own, blob.size());
-    pass(500ms);
-    SUBCASE("not while a neighbour gets on") {
-        fetch_for(2s, true);
-        other_gets_none(1, 0);
-        CHECK(origin.receiver != nullptr);
+    hand_over();
+    CHECK_FALSE(ended);
+}
+
+TEST_CASE_FIXTURE(Yielding, "a fetcher does not yield while a neighbour takes chunks, though it tells of none") {
+    other_is_neighbour();
+    for (ChunkIndex chunk = 0; chunk < 4; ++chunk) {
+        fetch_for(600ms);
+        core.on_transfer(peer(9), wire::GetChunk{chunk + 1U, own, blob.size(), chunk});
+        core.on_serve_end(peer(9), chunk + 1U, true);
     }
-    SUBCASE("else it does") {
-        fetch_for(2s, false);
-        other_gets_none(1, 0);
-        REQUIRE(origin.receiver == nullptr);
-        CHECK_FALSE(ended);
-        pass(12s);  // the other one gives nothing either, and its lease runs out
-        REQUIRE(origin.offsets.size() == 2);
-        sent = origin.offsets.back();
-        fetch_for(2s, false);
-        other_gets_none(3, 9);
-        CHECK(origin.receiver != nullptr);
+    other_takes_over(1, 0, 1);
+    CHECK(origin.receiver != nullptr);
+}
+
+TEST_CASE_FIXTURE(Yielding, "a fetcher that has yielded goes on until it sees its successor get on") {
+    // The registry refused that one, and so the download of this one failed, too.
+    fetch_for(2s);
+    SUBCASE("it gets nothing") {
+        other_is_neighbour();
+        other_takes_over(1, 0, 0);
+        other_says({.scope = Origin::Place{&origin, "library/app", false}.scope()}, wire::Told::not_now);
     }
+    SUBCASE("it cannot be reached") { other_takes_over(1, 0, 1); }
+    fetch_for(2s);
+    CHECK(origin.receiver != nullptr);
+    CHECK(origin.offsets.size() == 1);
+    CHECK_FALSE(ended);
+}
+
+TEST_CASE_FIXTURE(Yielding, "a successor that does not catch up is waited for 5 s, and there is no second one") {
+    hand_over();
+    for (int second = 0; second < 6; ++second) {
+        CHECK((second > 4 || origin.receiver == nullptr));
+        other_asks(own, {.fence = 2, .holds = true});
+        pass(1s);
+    }
+    REQUIRE(origin.offsets.size() == 2);
+    sent = origin.offsets.back();
+    other_gives_back();
+    other_is_neighbour();
+    fetch_for(3s);
+    other_takes_over(3, 9, 10);
+    CHECK(origin.receiver != nullptr);
 }
 
 TEST_CASE_FIXTURE(LeaseStory, "who gets nothing of a fetcher that says so too takes its lease, and not a second one") {
