@@ -195,8 +195,16 @@ std::optional<ChunkIndex> FirstHand::Pull::yields_at() {
 bool FirstHand::Pull::waits_to_hand_over(const directory::LeaseSaid& said) {
     if (!offered_ || !fetching() || owner_.is_ahead(digest_, said.fetcher)) return false;
     if (successor.node != said.fetcher) successor = {said.fetcher, said.first, parts_.now()};
-    const auto view = parts_.transfer.status(digest_);
-    return said.first <= successor.first || !view || !view->neighbours.contains(said.fetcher);
+    return said.first <= successor.first || !has_answered(said.fetcher);
+}
+
+bool FirstHand::Pull::has_answered(const NodeId& node) const {
+    const auto status = parts_.transfer.status(digest_);
+    if (status && status->neighbours.contains(node)) return true;
+    const auto view = parts_.transfer.explain(parts_.now(), digest_);
+    return view && std::ranges::any_of(view->peers, [&](const transfer::PeerView& peer) {
+        return peer.node == node && peer.said == transfer::Said::busy;
+    });
 }
 
 void FirstHand::Pull::lose_lease() {

@@ -38,7 +38,7 @@ class FirstHand::Pull final : public OutsideFetch {
     [[nodiscard]] bool would_fetch_for_all() const { return partial && !passes && !beside && !aside; }
     /// Asked with each renewal; see uptake.h.
     [[nodiscard]] std::optional<ChunkIndex> yields_at();
-    /// It may have yielded to the node that an owner names, which has yet to get on, or to become a neighbour: the
+    /// It may have yielded to the node that an owner names, which has yet to get on, or to answer: the
     /// registry may refuse it, or its links be broken.
     [[nodiscard]] bool waits_to_hand_over(const directory::LeaseSaid& said);
     /// A successor has the lease.
@@ -100,6 +100,8 @@ class FirstHand::Pull final : public OutsideFetch {
     [[nodiscard]] bool is_behind_in_node(const Pull& other) const;
     /// The same among those of its repository, by whichever node.
     [[nodiscard]] bool is_behind_in_image(const Pull& other) const;
+    /// As a neighbour, or that it has no place for one more: then its chunks come by way of others.
+    [[nodiscard]] bool has_answered(const NodeId& node) const;
     void tell_chunk(ChunkIndex chunk);
     /// Chunks are here that this pull has not taken from the registry.
     [[nodiscard]] bool has_second_hand() const;

@@ -333,6 +333,16 @@ TEST_CASE_FIXTURE(Yielding, "a fetcher whose chunks nobody takes leaves the regi
     CHECK_FALSE(ended);
 }
 
+TEST_CASE_FIXTURE(Yielding, "a fetcher also stops for a successor that has no place for it") {
+    // That has ten, and in a crowd they are often taken.
+    fetch_for(2s);
+    other_takes_over(1, 0, 1);
+    REQUIRE(origin.receiver != nullptr);
+    core.on_transfer(peer(9), wire::Busy{0, own});
+    fetch_for(400ms);
+    CHECK(origin.receiver == nullptr);
+}
+
 TEST_CASE_FIXTURE(Yielding, "a fetcher does not yield while a neighbour takes chunks, though it tells of none") {
     other_is_neighbour();
     for (ChunkIndex chunk = 0; chunk < 4; ++chunk) {
