@@ -44,7 +44,7 @@ class LeaseBook {
         Terms terms;            // its fence stays when it has ended: the next one is higher
         bool renewed = false;   // the holder asks again and again
         Instant asked{};        // last
-        bool succeeds = false;  // one that has yielded, and is ahead
+        bool succeeds = false;  // it was yielded to this holder, by one that is ahead
     };
     struct Said {
         wire::Told told = wire::Told::nothing;

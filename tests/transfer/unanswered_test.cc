@@ -8,26 +8,22 @@ namespace {
 
 Duration two_seconds(const NodeId&) { return 2s; }
 
-/// A download that has ended; the node that was asked first for one of its chunks has sent nothing of it.
-struct Withheld : CoreRig {
-    Withheld() {
+/// A download from two nodes, one of which will owe a chunk.
+struct Owed : CoreRig {
+    Owed() {
         start();
         source(1);
         source(2);
-        owed = all<FetchChunk>().at(1);
-        for (std::size_t i = 0; all<Completed>().empty(); ++i) {
-            while (i == all<FetchChunk>().size()) wait(10ms);
-            const FetchChunk fetch = all<FetchChunk>()[i];
-            if (fetch.request != owed.request) arrive(fetch);
-        }
     }
     [[nodiscard]] bool called_off() const {
         return std::ranges::count(all<CancelFetch>(), owed.request, &CancelFetch::request) == 1;
     }
-    [[nodiscard]] std::vector<NodeId> named() const {
+    [[nodiscard]] std::vector<NodeId> silent() const { return named(&PeerTotals::silent_until); }
+    [[nodiscard]] std::vector<NodeId> slow() const { return named(&PeerTotals::slow_until); }
+    [[nodiscard]] std::vector<NodeId> named(Instant PeerTotals::*until) const {
         std::vector<NodeId> nodes;
         for (const PeerTotals& peer : core.peers(now)) {
-            if (peer.silent_until > now) nodes.push_back(peer.node);
+            if (peer.*until > now) nodes.push_back(peer.node);
         }
         return nodes;
     }
@@ -35,12 +31,21 @@ struct Withheld : CoreRig {
     FetchChunk owed;
 };
 
+/// A download that has ended; the node that was asked first for one of its chunks has sent nothing of it.
+struct Withheld : Owed {
+    Withheld() {
+        owed = all<FetchChunk>().at(1);
+        for (std::size_t i = 0; all<Completed>().empty(); ++i) {
+            while (i == all<FetchChunk>().size()) wait(10ms);
+            const FetchChunk fetch = all<FetchChunk>()[i];
+            if (fetch.request != owed.request) arrive(fetch);
+        }
+    }
+};
+
 /// Chunks take 100 ms. Of one, four fifths came at once and then no more; another node has just given it.
-struct HalfWay : CoreRig {
+struct HalfWay : Owed {
     HalfWay() {
-        start();
-        source(1);
-        source(2);
         core.add_reader(now, digest, 1, 0, grid.blob_size(), out);
         for (std::size_t next = 0; all<Completed>().empty();) {
             const std::vector<FetchChunk> asked = all<FetchChunk>();
@@ -57,18 +62,7 @@ struct HalfWay : CoreRig {
             }
         }
     }
-    [[nodiscard]] bool called_off() const {
-        return std::ranges::count(all<CancelFetch>(), owed.request, &CancelFetch::request) == 1;
-    }
-    [[nodiscard]] std::vector<NodeId> slow() const {
-        std::vector<NodeId> nodes;
-        for (const PeerTotals& peer : core.peers(now)) {
-            if (peer.slow_until > now) nodes.push_back(peer.node);
-        }
-        return nodes;
-    }
 
-    FetchChunk owed;
     Instant sent_at;
 };
 
@@ -79,14 +73,14 @@ TEST_CASE("who withholds a chunk that another node gave is named 2 s later, thou
     Withheld rig;
     rig.wait(1999ms);
     CHECK_FALSE(rig.called_off());
-    CHECK(rig.named().empty());
+    CHECK(rig.silent().empty());
     rig.wait(2ms);
     CHECK(rig.called_off());
-    CHECK(rig.named() == std::vector{rig.owed.from});
+    CHECK(rig.silent() == std::vector{rig.owed.from});
     CHECK(rig.all<DropLink>().empty());
     CHECK(rig.core.next_deadline() == Instant::never());
     rig.wait(60s);
-    CHECK(rig.named().empty());
+    CHECK(rig.silent().empty());
 }
 
 TEST_CASE("who answers an overtaken request, however, is not named") {
@@ -105,7 +99,7 @@ TEST_CASE("who answers an overtaken request, however, is not named") {
     }
     SUBCASE("its link breaks") { rig.core.on_link_down(rig.now, owed.from, rig.out); }
     rig.wait(5s);
-    CHECK(rig.named().empty());
+    CHECK(rig.silent().empty());
 }
 
 TEST_CASE("who falls to 1 % in the middle of a chunk is named as slow, though it is never asked again") {

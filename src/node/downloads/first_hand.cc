@@ -227,7 +227,7 @@ void FirstHand::lead(const Digest& digest, Pull& pull) {
     if (pull.partial) pull.begin();
 }
 
-void FirstHand::lead_beside(const Digest& digest, Pull& pull) {
+void FirstHand::lead_until_handed_over(const Digest& digest, Pull& pull) {
     const Instant now = parts_.now();
     parts_.transfer.on_holder(now, digest, {pull.successor.node, false}, parts_.transfer_out);
     lead(digest, pull);
@@ -240,7 +240,7 @@ void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseS
     if (pull.alone) return lead(digest, pull);
     if (pull.terms.holds) {
         if (said.by_deputy || said.fence < pull.terms.fence) return lead(digest, pull);
-        if (pull.waits_to_hand_over(said)) return lead_beside(digest, pull);
+        if (pull.waits_to_hand_over(said)) return lead_until_handed_over(digest, pull);
         // This node stood still, got nothing or gave nothing, and its successor fetches the rest.
         log::info("upstream.lease_lost", {{"digest", digest.brief()}, {"to", said.fetcher.brief()}});
         pull.lose_lease();

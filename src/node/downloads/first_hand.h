@@ -132,7 +132,7 @@ class FirstHand {
     void hear_word(const Digest& digest, Pull& pull, directory::Word word);
     void lead(const Digest& digest, Pull& pull);
     /// It is fetching, and has yielded its lease.
-    void lead_beside(const Digest& digest, Pull& pull);
+    void lead_until_handed_over(const Digest& digest, Pull& pull);
     void follow(const Digest& digest, Pull& pull, const directory::LeaseSaid& said);
     /// When links for chunks to one node failed, one after the other.
     struct Outage {
