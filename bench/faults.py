@@ -47,6 +47,9 @@ class Fault:
     def prepare(self, work):
         """Before the clients begin, who will ask for that."""
 
+    def begin(self, work):
+        """After prepare() and whatever else takes a while: the clients begin next."""
+
     def retries(self):
         """How often a client may have to ask again."""
         return 0
@@ -445,8 +448,7 @@ class MuteFetcher(Mute):
     def kinds(self):
         return dict.fromkeys(self.lost, "mute")
 
-    def prepare(self, work):
-        super().prepare(work)
+    def begin(self, work):
         for number in self.lost:
             rig.run("curl", "-sSf", "-r", "0-0", "-o", "/dev/null", work[number - 1][0].url, ns=self.nodes[number].ns)
 

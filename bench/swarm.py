@@ -179,7 +179,9 @@ class Swarm:
         if fault:
             fault.prepare(work)
         rig.recycle_pages(self.rig.fast, sum(blob.size for blobs in work for blob in blobs), lasting=True)
-        retries = fault.retries() if fault else retries
+        if fault:
+            fault.begin(work)
+            retries = fault.retries()
         clients = [readers.Reader(self.hosts[i + 1], blobs, i * stagger, retries) for i, blobs in enumerate(work)]
         busy = processors()
         reading = in_background(lambda: readers.read_all(clients))
