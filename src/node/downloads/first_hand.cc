@@ -19,7 +19,7 @@ constexpr Duration kTrustOther = 15s;         // the lease of one that died is f
 constexpr std::uint64_t kSlowLine = 100'000;  // bytes a second
 constexpr Duration kTrustLimited = 60s;       // where the registry has a limit: its blobs wait for each other
 constexpr Duration kTrustOverGrant = 4s;      // since the last chunk: a lease that seems needless is given back
-constexpr Duration kTrustSuccessor = 5s;      // by who has yielded to it, and waits until it has caught up
+constexpr Duration kTrustSuccessor = 5s;      // by who has yielded to it: a client waits 8 s for a chunk
 constexpr Duration kLookAtSuccessor = 100ms;  // in its first second: until it is seen to get on, both fetch
 constexpr std::size_t kPassagesMax = 16;      // each keeps a connection for as long as its client takes
 /// Links to a node keep failing for so long, with no longer pause: had it died, its lease would be free by then.
@@ -158,6 +158,7 @@ void FirstHand::on_lease(const directory::LeaseSaid& said) {
     // What a deputy grants anew succeeds nobody: the owner itself may know of a holder.
     if (!said.by_deputy) {
         pull.terms.fence = said.fence;
+        pull.keep_lease();
     } else if (!pull.terms.holds) {
         pull.terms.fence = 0;
     }
@@ -259,14 +260,16 @@ void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseS
     const bool mute = pull.terms.stalled && said.fetcher == pull.fetcher && !limited && follows_mute(digest, pull);
     // The slow member itself: a lease outlives its fetch.
     const bool done = pull.beside && is_whole_at(digest, said.fetcher);
-    if (((lies || mute) && pull.apart < kApartMost) ||
-        (pull.apart == 0 && (in_vain || done || unreachable(said.fetcher)))) {
+    // A successor breaks its links to the node that it finds mute.
+    const bool gone = unreachable(said.fetcher) && !pull.lets_catch_up();
+    if (((lies || mute) && pull.apart < kApartMost) || (pull.apart == 0 && (in_vain || done || gone))) {
         const char* const why = lies ? "lies" : mute ? "mute" : in_vain ? "no chunk" : done ? "slow" : "unreachable";
         log::info("upstream.apart", {{"digest", digest.brief()}, {"from", said.fetcher.brief()}, {"why", why}});
         pull.go_apart();
         return ask_lease(digest, pull);
     }
     if (in_vain || lies || (pull.handed_over && now >= pull.moved + kTrustSuccessor)) return lead(digest, pull);
+    if (pull.lets_catch_up()) pull.stop();  // its client has had a chunk, and will wait again
     pull.granted = false;
     if (std::exchange(pull.fetcher, said.fetcher) != said.fetcher) pull.owed = Instant::never();
     pull.wake = now + kWaitForOther;

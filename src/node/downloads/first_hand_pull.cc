@@ -208,9 +208,13 @@ bool FirstHand::Pull::has_answered(const NodeId& node) const {
 }
 
 void FirstHand::Pull::lose_lease() {
-    handed_over |= std::exchange(offered_, false);
+    if (std::exchange(offered_, false) && !handed_over) handed_over = parts_.now();
     stop();
     has_moved();
+}
+
+bool FirstHand::Pull::lets_catch_up() const {
+    return handed_over && parts_.now() < *handed_over + Uptake::kCatchUpMost;
 }
 
 void FirstHand::Pull::give_back_lease(directory::Word word) {

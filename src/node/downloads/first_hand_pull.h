@@ -41,9 +41,13 @@ class FirstHand::Pull final : public OutsideFetch {
     /// It may have yielded to the node that an owner names, which has yet to get on, or to answer: the
     /// registry may refuse it, or its links be broken.
     [[nodiscard]] bool waits_to_hand_over(const directory::LeaseSaid& said);
+    /// Its owner has renewed it: what this node offered before that was not taken up.
+    void keep_lease() { offered_ = terms.yields_at.has_value(); }
     /// A successor has the lease.
     void lose_lease();
-    bool handed_over = false;  // once: where no node reaches another, the lease would go round
+    /// It has just handed the lease over, and fetches no more than keeps its client waiting.
+    [[nodiscard]] bool lets_catch_up() const;
+    std::optional<Instant> handed_over;  // once: where no node reaches another, the lease would go round
     Uptake uptake;
     struct Successor {
         NodeId node;

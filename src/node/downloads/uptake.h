@@ -13,6 +13,9 @@ namespace fastreg::node {
 
 class Uptake {
   public:
+    static constexpr Duration kLeadMost = 8s;                // of a fetcher over a successor, at its own speed
+    static constexpr Duration kCatchUpMost = 2 * kLeadMost;  // the successor may be slower
+
     /// A chunk has come from the registry.
     void on_fetched(Instant now) { untaken_since_ = std::min(untaken_since_, now); }
     /// One begins to go to a member. The maps of neighbours would not show it: none tells of a chunk to who has it.
@@ -31,7 +34,6 @@ class Uptake {
 
   private:
     static constexpr Duration kUntakenAfter = 1s;  // the others give a fetcher up after 1.5 s; it tells every 300 ms
-    static constexpr Duration kLeadMost = 4s;      // so long a successor takes to catch up; a client waits for 8 s
 
     Instant untaken_since_ = Instant::never();
     std::optional<Instant> taken_at_;

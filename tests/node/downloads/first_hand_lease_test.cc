@@ -89,8 +89,29 @@ struct Yielding : LeaseStory {
         other_takes_over(1, 0, 1);
         REQUIRE(origin.receiver == nullptr);
     }
+    /// It answers no ping. To meet it anew would end what is known of its links.
+    void other_refutes_suspicion() {
+        wire::Claim alive{.subject = {}, .from = peer(9)};
+        alive.subject.id = peer(9);
+        alive.subject.boot_epoch = 1;
+        alive.subject.incarnation = ++incarnation;
+        core.on_frame(peer(9), wire::Purpose::gossip, wire::encode(wire::GossipMessage{wire::Updates{}, {alive}}));
+    }
+    /// This node gets nothing of it, and so begins the fetch of that number.
+    void successor_fetches_until(std::size_t fetches, Duration within) {
+        for (Duration time{}; origin.offsets.size() < fetches && time < within; time += 500ms) {
+            other_refutes_suspicion();
+            other_says({.fence = 2, .holds = true});
+            if (links_break) core.on_data_link_down(peer(9));
+            pass(500ms);
+        }
+        REQUIRE(origin.offsets.size() == fetches);
+        sent = origin.offsets.back();
+    }
 
     const Digest own = owned_here();
+    bool links_break = false;
+    std::uint64_t incarnation = 0;
     std::size_t sent = 0;
 };
 
@@ -383,6 +404,39 @@ TEST_CASE_FIXTURE(Yielding, "a successor that does not catch up is waited for 5 
     fetch_for(3s);
     other_takes_over(3, 9, 10);
     CHECK(origin.receiver != nullptr);
+}
+
+TEST_CASE_FIXTURE(Yielding, "while its successor catches up a fetcher takes what keeps its client waiting, no more") {
+    // After the first 5 s it went on to the end, and the registry sent the blob twice.
+    hand_over();
+    SUBCASE("all is quiet") {}
+    SUBCASE("the successor keeps breaking its links to it") { links_break = true; }
+    for (const std::size_t fetches : {2, 3}) {
+        successor_fetches_until(fetches, 6500ms);
+        fetch_for(1500ms);
+        CHECK(origin.receiver == nullptr);
+    }
+}
+
+TEST_CASE_FIXTURE(Yielding, "a successor that has not caught up in 16 s is waited for no more") {
+    hand_over();
+    for (const std::size_t fetches : {2, 3, 4}) {
+        successor_fetches_until(fetches, 6500ms);
+        fetch_for(1500ms);
+    }
+    CHECK(origin.receiver != nullptr);
+}
+
+TEST_CASE_FIXTURE(Yielding, "a fetcher that found takers after all, and then loses its lease, has not yielded") {
+    // It went on beside its successor, and waited for that one 5 s where others wait 15 or 60.
+    other_is_neighbour();
+    fetch_for(2s);
+    core.on_transfer(peer(9), wire::GetChunk{1, own, blob.size(), 0});
+    core.on_serve_end(peer(9), 1, true);
+    fetch_for(400ms);
+    other_says({.fence = 5, .holds = true});
+    fetch_for(400ms);
+    CHECK(origin.receiver == nullptr);
 }
 
 TEST_CASE_FIXTURE(LeaseStory, "who gets nothing of a fetcher that says so too takes its lease, and not a second one") {

@@ -29,9 +29,9 @@ TEST_CASE("a neighbour that takes seconds for each pair of chunks is still takin
     CHECK(uptake.yields_at(kFetchedFirst + 4s, 30, 10));
 }
 
-TEST_CASE("a fetcher yields only to one that catches up within 4 s") {
+TEST_CASE("a fetcher yields only to one that catches up within 8 s") {
     // One that had fetched alone for a minute stood still for a newcomer.
     Uptake uptake;
     uptake.on_fetched(kFetchedFirst);
-    CHECK(uptake.yields_at(kFetchedFirst + 60s, 600, 10) == 560U);
+    CHECK(uptake.yields_at(kFetchedFirst + 60s, 600, 10) == 520U);
 }
