@@ -151,6 +151,15 @@ inline void meet(Core& core, unsigned n, BootEpoch epoch = 1, const std::string&
     core.on_frame(self.id, wire::Purpose::gossip, wire::encode(wire::GossipMessage{join, {}}));
 }
 
+/// Peer n, which answers no ping, refutes whatever is suspected of it. It stays in the same run.
+inline void keep_alive(Core& core, unsigned n, BootEpoch epoch = 1) {
+    wire::Claim alive{.subject = {}, .from = peer(n)};
+    alive.subject.id = peer(n);
+    alive.subject.boot_epoch = epoch;
+    alive.subject.incarnation = static_cast<std::uint64_t>(core.now().ns);
+    core.on_frame(peer(n), wire::Purpose::gossip, wire::encode(wire::GossipMessage{wire::Updates{}, {alive}}));
+}
+
 /// A digest like this one that the node keeps no list of itself: of its holders it has to ask others.
 inline Digest in_shard_of_others(const Core& core, Digest digest) {
     const auto owns = [&] { return std::ranges::count(core.directory().owners(digest), core.gossip().self().id) > 0; };

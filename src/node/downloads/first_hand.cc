@@ -269,7 +269,6 @@ void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseS
         return ask_lease(digest, pull);
     }
     if (in_vain || lies || (pull.handed_over && now >= pull.moved + kTrustSuccessor)) return lead(digest, pull);
-    if (pull.lets_catch_up()) pull.stop();  // its client has had a chunk, and will wait again
     pull.granted = false;
     if (std::exchange(pull.fetcher, said.fetcher) != said.fetcher) pull.owed = Instant::never();
     pull.wake = now + kWaitForOther;
@@ -495,6 +494,7 @@ void FirstHand::on_deadline(Instant now) {
         const auto at = pulls_.find(digest);
         if (at == pulls_.end()) continue;
         Pull& pull = *at->second;
+        pull.stop_if_caught_up();
         const ChunkIndex here = pull.partial ? pull.partial->map().set_count() : 0;
         if (!pull.granted && !pull.accuses && here > pull.seen) {  // it comes from the one that fetches
             pull.seen = here;

@@ -114,10 +114,10 @@ void FirstHand::Pull::set_aside() {
 void FirstHand::Pull::on_chunk(ChunkIndex chunk) {
     has_moved();
     ++fetched_;
-    last_ = moved;
     if (first_ == Instant::never()) {
-        first_ = moved;
-    } else {
+        first_ = last_ = moved;
+    } else if (!handed_over) {  // its pauses are not the registry's
+        last_ = moved;
         bytes_ += grid().size_of(chunk);
     }
     owner_.came_ = moved;
@@ -215,6 +215,10 @@ void FirstHand::Pull::lose_lease() {
 
 bool FirstHand::Pull::lets_catch_up() const {
     return handed_over && parts_.now() < *handed_over + Uptake::kCatchUpMost;
+}
+
+void FirstHand::Pull::stop_if_caught_up() {
+    if (!granted && lets_catch_up() && has_second_hand()) stop();
 }
 
 void FirstHand::Pull::give_back_lease(directory::Word word) {

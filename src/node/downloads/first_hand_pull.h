@@ -45,8 +45,10 @@ class FirstHand::Pull final : public OutsideFetch {
     void keep_lease() { offered_ = terms.yields_at.has_value(); }
     /// A successor has the lease.
     void lose_lease();
-    /// It has just handed the lease over, and fetches no more than keeps its client waiting.
+    /// It has just handed the lease over. A fetch that it begins for its client pauses when that has had a chunk.
     [[nodiscard]] bool lets_catch_up() const;
+    /// Ends that one when chunks come from members.
+    void stop_if_caught_up();
     std::optional<Instant> handed_over;  // once: where no node reaches another, the lease would go round
     Uptake uptake;
     struct Successor {
@@ -99,6 +101,7 @@ class FirstHand::Pull final : public OutsideFetch {
     void on_chunk(ChunkIndex chunk) override;
     void on_not_stored(store::ChunkOutcome outcome, int os_errno) override;
     void on_refused(const Error& error, Duration rest) override;
+    [[nodiscard]] bool wants(ChunkIndex) const override { return granted || !lets_catch_up(); }
     bool siblings_came(Instant after) override { return !beside && owner_.sibling_came(digest_) > after; }
     /// That one has a place among the fetches of this node, or a right to the next.
     [[nodiscard]] bool is_behind_in_node(const Pull& other) const;

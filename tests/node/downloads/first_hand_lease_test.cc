@@ -2,6 +2,7 @@
 // the end; the test speaks for another one that asks it.
 #include "base/hash.h"
 #include "tests/node/downloads/outside_rig.h"
+#include "tests/store/rig.h"
 
 using namespace fastreg;
 using namespace fastreg::node;
@@ -89,29 +90,25 @@ struct Yielding : LeaseStory {
         other_takes_over(1, 0, 1);
         REQUIRE(origin.receiver == nullptr);
     }
-    /// It answers no ping. To meet it anew would end what is known of its links.
-    void other_refutes_suspicion() {
-        wire::Claim alive{.subject = {}, .from = peer(9)};
-        alive.subject.id = peer(9);
-        alive.subject.boot_epoch = 1;
-        alive.subject.incarnation = ++incarnation;
-        core.on_frame(peer(9), wire::Purpose::gossip, wire::encode(wire::GossipMessage{wire::Updates{}, {alive}}));
-    }
-    /// This node gets nothing of it, and so begins the fetch of that number.
-    void successor_fetches_until(std::size_t fetches, Duration within) {
-        for (Duration time{}; origin.offsets.size() < fetches && time < within; time += 500ms) {
-            other_refutes_suspicion();
+    /// This node gets nothing of it. The registry gives what is taken. Returns the longest time without a byte.
+    Duration successor_fetches_for(Duration span) {
+        Duration pause{}, longest{};
+        for (; span > 0ms; span -= 100ms) {
+            keep_alive(core, 9);
             other_says({.fence = 2, .holds = true});
             if (links_break) core.on_data_link_down(peer(9));
-            pass(500ms);
+            const bool gives = origin.receiver != nullptr && !origin.paused;
+            if (gives) origin.paused = !origin.receiver->on_bytes(ByteView(blob).subspan(origin.at, 30'000));
+            if (gives) origin.at += 30'000;
+            pause = gives ? 0ms : pause + 100ms;
+            longest = std::max(longest, pause);
+            pass(100ms);
         }
-        REQUIRE(origin.offsets.size() == fetches);
-        sent = origin.offsets.back();
+        return longest;
     }
 
     const Digest own = owned_here();
     bool links_break = false;
-    std::uint64_t incarnation = 0;
     std::size_t sent = 0;
 };
 
@@ -411,20 +408,32 @@ TEST_CASE_FIXTURE(Yielding, "while its successor catches up a fetcher takes what
     hand_over();
     SUBCASE("all is quiet") {}
     SUBCASE("the successor keeps breaking its links to it") { links_break = true; }
-    for (const std::size_t fetches : {2, 3}) {
-        successor_fetches_until(fetches, 6500ms);
-        fetch_for(1500ms);
-        CHECK(origin.receiver == nullptr);
-    }
+    CHECK(successor_fetches_for(15s) < 7s);
+    REQUIRE(origin.offsets.size() == 2);  // a registry may refuse the next request, or know no ranges
+    const std::uint64_t chunks = (origin.at - origin.offsets.back()) / ChunkGrid(blob.size()).chunk_size();
+    CHECK(chunks >= 2);
+    CHECK(origin.at - origin.offsets.back() < 1'000'000);  // of 3 MB that the registry would have given
+    CHECK_FALSE(ended);
+}
+
+TEST_CASE_FIXTURE(Yielding, "the paused fetch ends when the successor has caught up") {
+    hand_over();
+    successor_fetches_for(9s);
+    REQUIRE((origin.receiver != nullptr && origin.paused));
+    disk.store->open_partial(own, blob.size(), [&](auto partial) {
+        const ChunkIndex next = (*partial)->map().first_missing();
+        const auto landing = store::ChunkLanding::first_hand(*partial, next, (*partial)->link_before(next));
+        disk.store->land(*landing, 0, store::make_block(ByteView(blob).first(kChunkSizeMin)), {}, [](auto) {});
+    });
+    successor_fetches_for(1500ms);
+    CHECK(origin.receiver == nullptr);
 }
 
 TEST_CASE_FIXTURE(Yielding, "a successor that has not caught up in 16 s is waited for no more") {
     hand_over();
-    for (const std::size_t fetches : {2, 3, 4}) {
-        successor_fetches_until(fetches, 6500ms);
-        fetch_for(1500ms);
-    }
-    CHECK(origin.receiver != nullptr);
+    successor_fetches_for(16s);
+    CHECK(successor_fetches_for(2s) == 0s);
+    CHECK(origin.offsets.size() == 2);
 }
 
 TEST_CASE_FIXTURE(Yielding, "a fetcher that found takers after all, and then loses its lease, has not yielded") {
