@@ -21,6 +21,8 @@ struct ProgressLayout {
 };
 constexpr std::array<ProgressLayout, 4> kLayouts{{{24, true, 3}, {8, true, 2}, {8, false, 1}, {0, false, 1}}};
 constexpr std::size_t kAwayNamed = 3;
+constexpr std::string_view kOthersGoOn =
+    "the other nodes go on pulling; once this one is back, the same command shows how far they are, and Ctrl-C ends it";
 
 std::string bar_of(std::uint64_t here, std::uint64_t all, std::size_t columns) {
     if (columns == 0) return {};
@@ -145,6 +147,7 @@ Exit pull_image(const Invocation& invocation, const AdminClient& node, const Con
                              {"platform", invocation.platform}});
     if (!answer.ok()) return refuse(answer, console);
     const std::uint64_t id = number_at(answer.json, {"id"});
+    const bool alone = invocation.nodes.empty();
     bool told = false;
     std::size_t layout = 0;
     while ((invocation.wait || interrupt.seen()) && text_at(answer.json, {"state"}) == "running") {
@@ -155,7 +158,9 @@ Exit pull_image(const Invocation& invocation, const AdminClient& node, const Con
                                   : ask(node, "GET", "/v1/pull?id=" + std::to_string(id));
         if (!answer.ok()) {
             console.show_progress("");
-            return refuse(answer, console);
+            const Exit exit = refuse(answer, console);
+            if (!alone) console.complain(kOthersGoOn);
+            return exit;
         }
     }
     console.show_progress("");

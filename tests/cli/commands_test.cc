@@ -430,6 +430,16 @@ TEST_CASE("pull waits for all nodes, and is exit code 5 with a list of those tha
     CHECK(begun.says("is on its way to 3 nodes"));
 }
 
+TEST_CASE("pull says that the others go on when the node that was asked has started anew") {
+    const std::string going = R"({"id":7,"state":"running","nodes":{"all":3},"slowest":[]})";
+    const std::string unknown = R"({"error":{"code":"not_found","message":"this node brings no such image"}})";
+    const FakeNode fake(Script{{"POST /v1/pull", {json_reply(202, going)}},
+                               {"GET /v1/pull?id=7", {json_reply(404, unknown)}}});
+    const Ran ran = run_cli({"pull", "team/app:v1", "--nodes", "all", "--data-dir", fake.data_dir()});
+    CHECK(ran.code() == 4);
+    CHECK(ran.says("the other nodes go on pulling"));
+}
+
 TEST_CASE("pull says at once who has to try again, and the whole reason in the end, into a pipe too") {
     // A damaged layer without another copy is tried for a minute; silence looks like a command that hangs.
     const std::string cause = "no member that has the missing chunks answered for 10 s (" + kDigest + ")";
