@@ -48,7 +48,7 @@ Json as_json(const Preheat::Run& run, Instant now) {
             failures.back()["why"] = state.report.text;
         } else if (state.told) {
             ++at_work;
-            last_ends_in = std::max(last_ends_in, state.time_left.seconds_for(state.report.bytes_left));
+            last_ends_in = std::max(last_ends_in, state.progress.seconds_for(state.report.bytes_left));
         } else {
             ++waiting;
         }
@@ -106,7 +106,11 @@ void Admin::pull(const std::string& body, OnAdminAnswer answer) {
         const auto id = json["stop"].get<std::uint64_t>();
         facts_.preheat->stop(id);
         const auto* run = facts_.preheat->find(id);
-        if (run == nullptr) return answer(error_answer(404, "not_found", "this node brings no such image to others"));
+        if (run == nullptr) {
+            return answer(error_answer(404, "not_found",
+                                       "this node knows no pull of that number; to end one that it began before "
+                                       "a restart, give the same command again, and stop that"));
+        }
         return answer(json_answer(as_json(*run, core_.now())));
     }
     const auto text = [&](const char* key) {

@@ -100,6 +100,8 @@ void ImagePull::on_manifest(const Part& part, const ServiceAnswer& said) {
     if (!manifest) return fail(digest, manifest.error().message);
     add({digest, answer->body.size(), true});  // it may have come from memory, or through it
     for (const auto& blob : manifest->blobs) add({blob.digest, blob.size});
+    // What is here is taken first, or it would count as still to come until the end.
+    std::ranges::stable_partition(blobs_, [&](const Part& blob) { return !core_.store().find(blob.digest); });
     go_on();
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <charconv>
 #include <set>
+#include <tuple>
 #include <utility>
 
 #include "base/log.h"
@@ -16,7 +17,6 @@ namespace r = registry;
 namespace {
 
 constexpr Duration kStep = 500ms;
-constexpr Duration kRateOver = 2s;
 constexpr Duration kWatchedFor = 3s;  // a command that waits asks twice a second
 constexpr Duration kDialAgain = 5ms;
 constexpr int kDepthMax = 4;  // of indexes in indexes
@@ -270,10 +270,12 @@ void Preheat::begin(Question& question) {
 
 bool Preheat::make_room() {
     if (runs_.size() < kRunsMax) return true;
-    const auto over = std::ranges::find_if(
-        runs_, [](const Run& run) { return run.ended != Instant::never() && run.to_tell.empty(); });
-    if (over == runs_.end()) return false;
-    runs_.erase(over);
+    const auto is_busy = [](const Run& run) { return run.ended == Instant::never() || !run.to_tell.empty(); };
+    const auto least_needed = std::ranges::min_element(runs_, {}, [&](const Run& run) {
+        return std::tuple(is_busy(run), core_.now() < run.watched_until, run.ended);
+    });
+    if (is_busy(*least_needed)) return false;
+    runs_.erase(least_needed);
     return true;
 }
 
@@ -285,7 +287,7 @@ const Preheat::Run* Preheat::find(std::uint64_t id) const {
 const Preheat::Run* Preheat::watch(std::uint64_t id) {
     const auto at = std::ranges::find(runs_, id, &Run::id);
     if (at == runs_.end()) return nullptr;
-    at->watched_until = core_.now() + kWatchedFor;
+    at->watched_until = at->ended == Instant::never() ? core_.now() + kWatchedFor : Instant{};
     at->stops_unwatched = false;
     return &*at;
 }
@@ -320,7 +322,7 @@ void Preheat::look(Run& run) {
     const Duration again = pace_of(static_cast<std::size_t>(running)).ask_again_after();
     for (auto& [node, state] : run.nodes) {
         if (!state.told) run.to_tell.insert(node);
-        if (state.told && (!state.over() || state.gone) && node != self) look_after(run, node, state, again);
+        if (state.told && (!state.over() || state.given_up()) && node != self) look_after(run, node, state, again);
     }
     tell_waiting();
     count(run);
@@ -357,7 +359,7 @@ void Preheat::pull_here(Run& run) {
         };
         own_[run.id] = ImagePull::start(core_, service_, name ? *name : r::Name{}, run.manifests, on_end);
     }
-    own->second.report = own_.at(run.id)->report();
+    own->second.hear(core_.now(), own_.at(run.id)->report());
 }
 
 void Preheat::tell_waiting() {
@@ -379,6 +381,7 @@ void Preheat::tell(Run& run, const NodeId& node) {
     NodeState& state = run.nodes.at(node);
     if (state.over()) return;
     state.asked = core_.now();
+    if (const Member* member = core_.gossip().find(node)) state.boot = member->boot_epoch;
     if (!std::exchange(state.told, true)) state.heard = state.asked;
     const auto every = static_cast<std::uint64_t>(millis_of(pace_of(run.nodes.size()).every()));
     core_.tell(node, wire::PullOrder{run.id, run.name, run.manifests, every});
@@ -398,34 +401,39 @@ void Preheat::look_after(Run& run, const NodeId& node, NodeState& state, Duratio
         if (!was_gone) give_up(std::string(absence));
         return;
     }
-    if (was_gone) {
+    const bool is_back = was_gone || member->boot_epoch != state.boot;
+    if (is_back) {
         state.report.state = wire::PullState::running;
         state.report.text.clear();
         state.heard = now;
-    } else if (silent) {
-        return give_up("it does not answer; is its version older?");
     }
-    if (was_gone || now >= std::max(state.heard, state.asked) + ask_again_after) run.to_tell.insert(node);
+    state.silent = silent && !is_back;
+    if (state.silent) return give_up("it does not answer; is its version older?");
+    if (is_back || now >= std::max(state.heard, state.asked) + ask_again_after) run.to_tell.insert(node);
+}
+
+void Preheat::NodeState::hear(Instant now, const wire::PullReport& said) {
+    heard = now;
+    silent = false;
+    report = said;
+    const std::uint64_t here = report.bytes - report.bytes_left;
+    progress.on_report(now, here - std::min(here, report.bytes_found));
 }
 
 void Preheat::count(Run& run) {
+    const Instant overdue = core_.now() - pace_of(run.nodes.size()).overdue_after();
     run.bytes_here = 0;
-    for (auto& [node, state] : run.nodes) {
+    double sum = 0, at_work = 0, measured = 0;
+    for (const auto& [node, state] : run.nodes) {
         if (state.report.state == wire::PullState::failed) continue;
-        const std::uint64_t here = state.report.bytes - state.report.bytes_left;
-        run.bytes_here += here;
-        // Node by node: one that fails or starts anew takes nothing from the rate of the others.
-        const std::uint64_t came = here - std::min(here, state.report.bytes_found);
-        run.bytes_came += came - std::min(came, state.bytes_counted);
-        state.bytes_counted = came;
-        state.time_left.on_report(core_.now(), came);
+        run.bytes_here += state.report.bytes - state.report.bytes_left;
+        if (!state.told || state.over()) continue;
+        ++at_work;
+        const std::optional<double> speed = state.heard < overdue ? 0 : state.progress.bytes_per_second();
+        sum += speed.value_or(0);
+        measured += speed ? 1 : 0;
     }
-    const Duration passed = core_.now() - std::max(run.measured, run.began);
-    const Duration rate_over = std::max(kRateOver, pace_of(run.nodes.size()).every());
-    if (passed < (run.measured == Instant{} ? kStep : rate_over)) return;
-    if (run.measured == Instant{}) run.bytes_came = 0;  // most of it may have been there before
-    run.bytes_per_second = static_cast<double>(std::exchange(run.bytes_came, 0)) / seconds_of(passed);
-    run.measured = core_.now();
+    run.bytes_per_second = measured == 0 ? 0 : sum * at_work / measured;  // the others have yet to report again
 }
 
 std::vector<NodeId> Preheat::Run::slowest(std::size_t most) const {
@@ -443,7 +451,11 @@ std::vector<NodeId> Preheat::Run::slowest(std::size_t most) const {
 
 bool Preheat::stop(std::uint64_t id) {
     const auto at = std::ranges::find(runs_, id, &Run::id);
-    if (at == runs_.end() || at->ended != Instant::never()) return false;
+    if (at == runs_.end() || at->stopped) return false;
+    if (at->ended != Instant::never()) {  // who reports on it again is told
+        at->stopped = std::ranges::any_of(at->nodes, [](const auto& entry) { return entry.second.given_up(); });
+        return at->stopped;
+    }
     for (Run& run : runs_) {
         const bool same = run.name == at->name && run.wanted == at->wanted &&
                           std::ranges::is_permutation(run.manifests, at->manifests);
@@ -480,9 +492,9 @@ void Preheat::on_report(NodeId from, const wire::PullReport& report) {
     }
     if (run->ended != Instant::never()) return;
     const auto state = run->nodes.find(from);
-    if (state == run->nodes.end() || !state->second.told || state->second.over()) return;
-    state->second.heard = core_.now();
-    state->second.report = report;
+    if (state == run->nodes.end() || !state->second.told) return;
+    if (state->second.gone || (state->second.over() && !state->second.silent)) return;
+    state->second.hear(core_.now(), report);
     if (state->second.over()) end_if_over(run->id);
 }
 

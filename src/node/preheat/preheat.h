@@ -13,9 +13,9 @@
 #include <vector>
 
 #include "node/preheat/image_pull.h"
+#include "node/preheat/progress.h"
 #include "node/preheat/pull_orders.h"
 #include "node/preheat/report_pace.h"
-#include "node/preheat/time_left.h"
 
 namespace fastreg::node {
 
@@ -44,12 +44,15 @@ class Preheat {
         std::string name;
         wire::PullReport report;
         bool told = false;
-        bool gone = false;  // it has failed only in that it died, stopped or left: it may come back
-        std::uint64_t bytes_counted = 0;  // that had come to it at the last count
-        TimeLeft time_left;
+        bool gone = false;    // it has failed only in that it died, stopped or left: it may come back
+        bool silent = false;  // or in that it says nothing: it may yet, or start anew
+        BootEpoch boot = 0;   // in which it was told
+        Progress progress;
         Instant heard;  // or told first
         Instant asked;
         [[nodiscard]] bool over() const { return report.state != wire::PullState::running; }
+        [[nodiscard]] bool given_up() const { return gone || silent; }
+        void hear(Instant now, const wire::PullReport& said);
     };
     struct Run {
         std::uint64_t id = 0;
@@ -66,8 +69,6 @@ class Preheat {
         bool stopped = false;
         double bytes_per_second = 0;  // of all nodes, over the last seconds
         std::uint64_t bytes_here = 0;  // on all nodes that have not failed
-        std::uint64_t bytes_came = 0;  // to all nodes, since `measured`
-        Instant measured;
 
         /// Those that are at work, the one with most bytes left first; `most` of them.
         [[nodiscard]] std::vector<NodeId> slowest(std::size_t most) const;
@@ -90,14 +91,14 @@ class Preheat {
     /// Errors: what the registry says of the image, those of choose_nodes and check_platform, and busy. Words that mean
     /// nothing are refused before anybody is asked for the image.
     void begin(PreheatOrder order, Begun done);
-    /// The last kRunsMax are remembered; nullptr for any other.
+    /// kRunsMax are remembered: those that run, that are waited for, and that ended last. nullptr for any other.
     [[nodiscard]] const Run* find(std::uint64_t id) const;
     /// The same, for somebody who waits for its end.
     [[nodiscard]] const Run* watch(std::uint64_t id);
     [[nodiscard]] const std::deque<Run>& runs() const { return runs_; }
     /// With those of the same image and nodes that nobody watches: their terminal may be gone. One that was watched
-    /// a moment ago ends within seconds, unless it is again. Nodes keep what has arrived.
-    /// False: it is not known, or has ended.
+    /// a moment ago ends within seconds, unless it is again. Nodes keep what has arrived. Those that were given
+    /// up, and may still pull, hear of it after its end, too. False: it is not known, or nothing was left to stop.
     bool stop(std::uint64_t id);
 
   private:

@@ -2,12 +2,20 @@
 
 #include <algorithm>
 
+#include "base/hash.h"
 #include "base/log.h"
 
 namespace fastreg::node {
 
 namespace {
 constexpr std::uint64_t kReportMsMin = 200, kReportMsMax = 60'000;
+constexpr Duration kSecondReportAfter = 500ms;  // at least
+
+/// Nodes that are ordered together would report together, and nothing would be known of their speed for long.
+Duration until_second_report(const NodeId& self, Duration every) {
+    const Duration least = std::min(every, kSecondReportAfter);
+    return least + (every - least) * static_cast<int>(xxh3_64(as_bytes(self.str())) % 1024) / 1024;
+}
 }  // namespace
 
 void PullOrders::on_order(NodeId from, const wire::PullOrder& order) {
@@ -39,10 +47,10 @@ void PullOrders::on_order(NodeId from, const wire::PullOrder& order) {
               {{"name", order.name}, {"by", from.brief()}, {"manifests", order.manifests.size()}});
     const auto every = std::chrono::milliseconds(std::clamp(order.report_ms, kReportMsMin, kReportMsMax));
     const auto on_end = [this, key, here = std::weak_ptr(here_)] {
-        if (!here.expired()) tell(key);
+        if (!here.expired()) tell(key, {});
     };
     orders_[key] = {ImagePull::start(core_, service_, *name, order.manifests, on_end), order.manifests, every};
-    tell(key);
+    tell(key, until_second_report(core_.store().identity().node, every));
 }
 
 void PullOrders::stop(const Key& key, const std::vector<Digest>& manifests) {
@@ -60,7 +68,7 @@ bool PullOrders::make_room() {
     return true;
 }
 
-void PullOrders::tell(const Key& key) {
+void PullOrders::tell(const Key& key, Duration next) {
     const auto at = orders_.find(key);
     if (at == orders_.end() || !at->second.pull || at->second.ended != Instant::never()) return;
     wire::PullReport report = at->second.pull->report();
@@ -70,8 +78,8 @@ void PullOrders::tell(const Key& key) {
         at->second.ended = core_.now();
         return;
     }
-    core_.later(at->second.every, [this, key, here = std::weak_ptr(here_)] {
-        if (!here.expired()) tell(key);
+    core_.later(next, [this, key, every = at->second.every, here = std::weak_ptr(here_)] {
+        if (!here.expired()) tell(key, every);
     });
 }
 

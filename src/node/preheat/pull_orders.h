@@ -37,8 +37,8 @@ class PullOrders {
     /// With what that member ordered of the same image before it started anew, which nobody can name any more.
     void stop(const Key& key, const std::vector<Digest>& manifests);
     [[nodiscard]] bool make_room();
-    /// Reports, and again after a while until it has ended.
-    void tell(const Key& key);
+    /// Reports, and until it has ended again: after `next`, and then as often as it was ordered to.
+    void tell(const Key& key, Duration next);
 
     Core& core_;
     Service& service_;

@@ -18,6 +18,8 @@ struct ReportPace {
         const Duration each = nodes <= links * 5 / 6 ? 1ms : 4ms;
         return std::clamp<Duration>(each * nodes, 500ms, 60s);
     }
+    /// Its last report says nothing of its speed any more.
+    [[nodiscard]] Duration overdue_after() const { return every() + 2s; }
     /// A link that breaks costs a word.
     [[nodiscard]] Duration ask_again_after() const { return every() + 4500ms; }
     /// A node that is started anew has time for it.

@@ -54,22 +54,31 @@ struct Ordered : LoneNode {
 
 /// A mesh of one that has the manifest of an image, whose only blob comes from a registry as the test sends it.
 struct Preheating : Puller {
-    Preheating() {
-        const std::string type = "application/vnd.oci.image.manifest.v1+json";
-        const std::string text = R"({"schemaVersion":2,"mediaType":")" + type + R"(","layers":[],"config":)" +
-                                 R"({"mediaType":"a/b","digest":")" + blob.str() + R"(","size":4194304}})";
-        const ByteView manifest = as_bytes(text);
-        image = digest_of(HashAlg::sha256, manifest);
-        disk.store->put_small(image, Bytes(manifest.begin(), manifest.end()), true, store::Durability::durable,
-                              [](const Status& status) { REQUIRE(status); });
+    Preheating() { make_image({{blob, bytes.size()}}); }
+    /// Of these blobs and sizes, the configuration first.
+    void make_image(const std::vector<std::pair<Digest, std::uint64_t>>& blobs) {
+        const auto succeeds = [](const Status& status) { REQUIRE(status); };
+        std::string config, layers;
+        for (const auto& [digest, size] : blobs) {
+            (config.empty() ? config : layers) += std::string(layers.empty() ? "" : ",") + R"({"mediaType":"a/b",)" +
+                R"("digest":")" + digest.str() + R"(","size":)" + std::to_string(size) + "}";
+            const repo::BlobLinkValue link{size, repo::BlobLinkValue::Origin::pushed, {}};
+            core.write_rows("team/app", {{repo::blob_key(digest), link.encode()}}, succeeds);
+            core.downloads().first_hand().found_at(digest, {&origin, "team/app", false, "registry.example"});
+        }
         repo::ManifestValue value;
-        value.media_type = type;
+        value.media_type = "application/vnd.oci.image.manifest.v1+json";
+        const std::string text = R"({"schemaVersion":2,"mediaType":")" + value.media_type + R"(","layers":[)" +
+                                 layers + R"(],"config":)" + config + "}";
         value.size = text.size();
-        const repo::BlobLinkValue link{bytes.size(), repo::BlobLinkValue::Origin::pushed, {}};
-        core.write_rows("team/app",
-                        {{repo::manifest_key(image), value.encode()}, {repo::blob_key(blob), link.encode()}},
-                        [](const Status& status) { REQUIRE(status); });
-        core.downloads().first_hand().found_at(blob, {&origin, "team/app", false, "registry.example"});
+        image = keep(as_bytes(text));
+        core.write_rows("team/app", {{repo::manifest_key(image), value.encode()}}, succeeds);
+    }
+    Digest keep(ByteView small) {
+        const Digest digest = digest_of(HashAlg::sha256, small);
+        disk.store->put_small(digest, Bytes(small.begin(), small.end()), true, store::Durability::durable,
+                              [](const Status& status) { REQUIRE(status); });
+        return digest;
     }
     std::uint64_t begin(const std::string& nodes = "all") {
         std::uint64_t id = 0;
@@ -86,6 +95,28 @@ struct Preheating : Puller {
             (void)origin.receiver->on_bytes(ByteView(bytes).subspan(origin.at, 16384));
         }
     }
+    /// Peer n says that so many bytes of a GiB have come.
+    void other_reports(unsigned n, std::uint64_t id, std::uint64_t came,
+                       wire::PullState state = wire::PullState::running) {
+        const wire::PullReport report{id, state, 2, 1, 1U << 30U, (1U << 30U) - came, {}, 0};
+        core.on_frame(peer(n), wire::Purpose::directory, wire::encode(report));
+    }
+    /// Peer 2 stays a member.
+    void other_is_silent_for(Duration span) {
+        for (; span > 0ms; span -= 500ms) {
+            keep_alive(core, 2);
+            pass(500ms);
+        }
+    }
+    /// What was sent since this was asked last.
+    std::vector<wire::PullOrder> orders() {
+        std::vector<wire::PullOrder> all;
+        for (const auto& [to, frame] : std::exchange(net.sent, {})) {
+            const auto message = wire::decode_node(frame);
+            if (const auto* order = message ? std::get_if<wire::PullOrder>(&*message) : nullptr) all.push_back(*order);
+        }
+        return all;
+    }
     /// The sentences of that cause.
     std::string why(const std::string& about, std::string_view code) {
         std::string text;
@@ -98,7 +129,7 @@ struct Preheating : Puller {
     const Digest blob = digest_of(HashAlg::sha256, bytes);
     Digest image;
     Service service{core, {}};
-    Preheat preheat{core, service, {4096, [] { return true; }}};
+    Preheat preheat{core, service, {64, [] { return true; }}};
 };
 
 }  // namespace
@@ -330,6 +361,104 @@ TEST_CASE("a pull that goes on from a partial file tells what it found, and has 
     CHECK(run.bytes_per_second == 512 * 1024);
 }
 
+TEST_CASE("base layers that are here count as here from the start, however many new ones are on their way") {
+    // They waited for their turn: the bar stood at 8 % until the end, and the time left was 13 times too long.
+    Preheating node;
+    std::vector<std::pair<Digest, std::uint64_t>> blobs{{node.keep(fastreg::node::test::pattern(50'000)), 50'000}};
+    for (int i = 0; i < 5; ++i) blobs.emplace_back(digest_of(HashAlg::sha256, as_bytes(std::to_string(i))), 1000);
+    node.make_image(blobs);
+    const Preheat::Run& run = *node.preheat.find(node.begin());
+    node.pass(500ms);
+    CHECK(run.nodes.begin()->second.report.bytes_left == 5000);
+}
+
+TEST_CASE("the rate of many nodes, which report seldom, is steady and right from their first seconds on") {
+    // It was what had been reported of late: nothing for 10 s among 10,000, and then a tenth.
+    Preheating node;
+    const std::uint64_t id = node.begin("zone:");
+    constexpr unsigned kOthers = 1000, kSteps = 8;  // of 500 ms between two reports
+    for (unsigned n = 0; n < kOthers; ++n) meet(node.core, 2 + n);
+    node.pass(500ms);
+    for (unsigned n = 0; n < kOthers; ++n) node.other_reports(2 + n, id, 0);
+    for (unsigned step = 1; step <= 2 * kSteps; ++step) {
+        node.pass(500ms);
+        for (unsigned n = step % kSteps; n < kOthers; n += kSteps) node.other_reports(2 + n, id, step * 500'000);
+        const double rate = node.preheat.find(id)->bytes_per_second;
+        if (step > 1) CHECK(rate == doctest::Approx(kOthers * 1e6).epsilon(0.02));
+    }
+    node.pass(7s);
+    CHECK(node.preheat.find(id)->bytes_per_second == 0);  // they report no more
+}
+
+TEST_CASE("a node that is told to report seldom does so for the second time before that") {
+    Preheating node;
+    const auto reports = [&] {
+        return std::ranges::count_if(node.net.sent, [](const auto& sent) {
+            const auto message = wire::decode_node(sent.second);
+            return message && std::holds_alternative<wire::PullReport>(*message);
+        });
+    };
+    const wire::PullOrder order{7, "team/app", {node.image}, 10'000};
+    node.begin();  // its rows are read while there is no other owner
+    meet(node.core, 2);
+    node.core.on_frame(peer(2), wire::Purpose::directory, wire::encode(order));
+    node.other_is_silent_for(9500ms);
+    node.pass(499ms);
+    CHECK(reports() == 2);
+}
+
+TEST_CASE("a node that was given up for its silence is taken in again") {
+    // One that was back from a restart just before that stayed without the image; a second later it got it.
+    Preheating node;
+    const std::uint64_t id = node.begin();
+    meet(node.core, 2);
+    node.other_is_silent_for(62s);
+    const Preheat::NodeState& other = node.preheat.find(id)->nodes.at(peer(2));
+    REQUIRE(other.report.text.starts_with("it does not answer;"));
+    REQUIRE(node.preheat.find(id)->ended == Instant::never());
+    (void)node.orders();
+    SUBCASE("it has started anew") {
+        meet(node.core, 2, 2);
+        node.pass(500ms);
+        CHECK(node.orders().size() == 1);
+    }
+    SUBCASE("it reports") { node.other_reports(2, id, 1000); }
+    node.pass(1s);
+    CHECK_FALSE(other.over());
+}
+
+TEST_CASE("a stop reaches a node that was given up and pulls on, after the end too") {
+    // The command said nothing of it, and sent nothing.
+    Preheating node;
+    const std::uint64_t id = node.begin();
+    meet(node.core, 2);
+    node.pass(500ms);
+    node.give(node.bytes.size());
+    node.pass(30s);
+    REQUIRE(node.preheat.find(id)->ended != Instant::never());
+    CHECK(node.preheat.stop(id));
+    (void)node.orders();
+    node.other_reports(2, id, 1000);
+    const auto orders = node.orders();
+    REQUIRE(orders.size() == 1);
+    CHECK(orders[0].manifests.empty());
+}
+
+TEST_CASE("a long pull is not forgotten for short ones before its command has seen its end") {
+    // Under `xargs -P` it ended with exit code 4.
+    Preheating node;
+    const std::uint64_t large = node.begin();
+    node.make_image({{node.keep(as_bytes("{}")), 2}});
+    for (std::size_t i = 1; i < Preheat::kRunsMax; ++i) node.begin();
+    REQUIRE(node.preheat.watch(large) != nullptr);
+    node.give(node.bytes.size());
+    for (std::size_t i = 0; i < Preheat::kRunsMax + 1; ++i) node.begin();
+    REQUIRE(node.preheat.watch(large) != nullptr);
+    CHECK(node.preheat.find(large)->ended != Instant::never());
+    node.begin();
+    CHECK(node.preheat.find(large) == nullptr);
+}
+
 TEST_CASE("why of an image tells that there was no room for a layer") {
     // After a preheat had failed for that, it said that the layer is fetched when it is asked for.
     Preheating node;
@@ -352,7 +481,7 @@ TEST_CASE("the more nodes pull the less often each reports, and none is asked or
 
 TEST_CASE("the time that a node has left is by its own speed, once enough has been seen of it") {
     // By the speed of all it was a few seconds, and minutes when only the slow one was left.
-    TimeLeft left;
+    Progress left;
     const auto after = [&](Duration span, std::uint64_t came) {
         left.on_report(Instant{} + span, came);
         return left.seconds_for(100U << 20U);
@@ -364,4 +493,20 @@ TEST_CASE("the time that a node has left is by its own speed, once enough has be
     CHECK(after(30s, 500 + (10U << 20U)) == 200);
     CHECK(after(31s, 1U << 20U) == 0);  // it has started anew
     CHECK(after(35s, 9U << 20U) == 50);
+}
+
+TEST_CASE("the time left follows a limit that is raised") {
+    // After five slow minutes it said seven more, and it took 20 s.
+    Progress progress;
+    Instant now{};
+    std::uint64_t came = 0;
+    const auto goes = [&](Duration span, std::uint64_t bytes_per_second) {
+        for (; span > 0ms; span -= 500ms) progress.on_report(now = now + 500ms, came += bytes_per_second / 2);
+        return progress.seconds_for(1'000'000'000);
+    };
+    CHECK(goes(300s, 10'000) == doctest::Approx(100'000));
+    CHECK(goes(20s, 100'000'000) == doctest::Approx(10));
+    CHECK(progress.bytes_per_second() == 1e8);
+    CHECK(goes(300s, 0) > 100);
+    CHECK(progress.bytes_per_second() == 0);
 }
