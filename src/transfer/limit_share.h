@@ -1,5 +1,6 @@
 // Which download's turn it is under `download-limit`: each gets the same bytes, whatever the size of its chunks.
-// Start-time fair queueing (Goyal, Vin and Cheng, SIGCOMM 1996). Of all downloads together. A value.
+// Start-time fair queueing (Goyal, Vin and Cheng, SIGCOMM 1996). Of all downloads together, from members and
+// from registries. A value.
 #pragma once
 
 #include <algorithm>
@@ -13,6 +14,7 @@ class LimitShare {
   public:
     /// Of one download; the lowest has the turn.
     using Tag = std::uint64_t;
+    static constexpr Tag kLast = UINT64_MAX;
 
     /// Ahead of the clock, which blobs of one chunk would else never move.
     [[nodiscard]] Tag first_tag() const { return clock_ + kChunkSizeMin; }

@@ -289,6 +289,12 @@ Instant Transfer::next_deadline() const {
     return next == Instant::never() ? next : std::max(next, impl_->ran + kDeadlineStep);
 }
 
+void Transfer::on_outside_turn(LimitShare::Tag& tag, std::uint64_t bytes) { impl_->limit_share.on_asked(tag, bytes); }
+
+void Transfer::ask_ahead_of(Instant now, LimitShare::Tag tag, Outbox& out) {
+    if (impl_->held_back && impl_->context.options.receiving->allows(now)) impl_->fill(now, out, tag);
+}
+
 bool Transfer::downloading(const Digest& digest) const { return impl_->find(digest) != nullptr; }
 
 std::size_t Transfer::active_downloads() const { return impl_->downloads.size(); }

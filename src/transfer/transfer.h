@@ -20,6 +20,7 @@
 #include "base/result.h"
 #include "transfer/actions.h"
 #include "transfer/explain.h"
+#include "transfer/limit_share.h"
 #include "transfer/local_blobs.h"
 #include "transfer/options.h"
 #include "wire/transfer.h"
@@ -141,6 +142,10 @@ class Transfer {
     void on_upstream_bytes(Instant now, const Digest& digest);
     /// A request to its registry is open, and has a time limit of its own: the download is not given up meanwhile.
     void on_upstream_asked(Instant now, const Digest& digest);
+    /// A fetch from a registry, whose tag that is, takes so many bytes of a limit.
+    void on_outside_turn(LimitShare::Tag& tag, std::uint64_t bytes);
+    /// One wants its next turn: downloads that wait for `download-limit`, and are ahead of it in the line, go first.
+    void ask_ahead_of(Instant now, LimitShare::Tag tag, Outbox& out);
     void cancel(Instant now, const Digest& digest, Outbox& out);
 
     // Readers: chunks from `offset` on are wanted in order, up to `end` (exclusive).

@@ -40,9 +40,10 @@ struct Transfer::Impl {
     /// Something changed that may let any download ask for more.
     void wake_all();
     /// Shares the free places of the pipeline among the downloads.
-    void fill(Instant now, Outbox& out);
+    void fill(Instant now, Outbox& out, LimitShare::Tag ahead_of = LimitShare::kLast);
     /// The same where the limit of this node is what they share.
-    void fill_paced(Instant now, std::vector<Download*>& waiting, std::size_t crowded, Outbox& out);
+    void fill_paced(Instant now, std::vector<Download*>& waiting, std::size_t crowded, LimitShare::Tag ahead_of,
+                    Outbox& out);
     /// Takes away what ended; a blob that came whole is served from now on.
     void reap(Instant now, Outbox& out);
     /// Tells the download's neighbours that the blob is whole here.

@@ -145,6 +145,25 @@ def test_a_node_takes_no_more_than_it_may():
             upstream.close()
 
 
+def test_a_blob_from_a_node_and_one_from_a_registry_get_the_same_part_of_a_limit():
+    """They took turns, of 128 KiB and of 1 MiB: beside a large layer from outside, a small one took 45 s for 8."""
+    with Mesh(0) as mesh:
+        upstream = Upstream(mesh)
+        try:
+            mesh.add("--replicas", "1")
+            mesh.add("--replicas", "1", "--download-limit", "4MiB", "--upstream-url", upstream.url)
+            mesh.settle()
+            layer, other = os.urandom(8 * MIB), os.urandom(8 * MIB)
+            mesh[1].push_blob("team/app", layer)
+            upstream.push_manifest("library/app", "v1", [other])
+            equal(mesh[2].get("/v2/library/app/manifests/v1").status, 200, "the manifest")
+            last, first = together((mesh[2], layer, f"/v2/team/app/blobs/{digest_of(layer)}"),
+                                   (mesh[2], other, f"/v2/library/app/blobs/{digest_of(other)}"))
+            check(first > 0.75 * last, f"neither waits for the other: {first:.1f} and {last:.1f} s")
+        finally:
+            upstream.close()
+
+
 def add_limited(mesh, count, upstream, key, rate="16MiB"):
     """Nodes that mirror this registry, with that rate as that key of its table."""
     config = os.path.join(mesh.root, "fastreg.toml")
@@ -172,6 +191,24 @@ def test_a_registry_has_a_limit_of_its_own():
             check(took < 1.5, f"from the other node it comes at full speed: {took:.1f} s")
         finally:
             upstream.close()
+
+
+def test_small_layers_keep_a_low_limit_too():
+    """Each fetcher took its last MiB at once: three nodes had 12 MiB in 9 s."""
+    for key, count in (("limit", 1), ("mesh-limit", 3)):
+        with Mesh(0) as mesh:
+            upstream = Upstream(mesh)
+            try:
+                add_limited(mesh, count, upstream, key, "1MiB")
+                layers = [os.urandom(3 * MIB // count) for _ in range(count)]
+                upstream.push_manifest("library/app", "v1", layers)
+                for node in mesh.nodes:
+                    equal(node.get("/v2/library/app/manifests/v1").status, 200, "the manifest")
+                last, _ = together(*((node, layer, f"/v2/library/app/blobs/{digest_of(layer)}")
+                                     for node, layer in zip(mesh.nodes, layers)))
+                check(last >= 0.95 * 3, f"{key}: 3 MiB in {last:.2f} s")
+            finally:
+                upstream.close()
 
 
 def test_ranges_at_a_node_that_does_not_fetch_keep_the_limit_of_their_registry():

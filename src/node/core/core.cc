@@ -72,10 +72,9 @@ void Core::leave() {
 
 void Core::on_deadline() {
     const Instant now = parts_.now();
-    // Where a limit holds back what arrives, chunks from members and bytes from outside wait for the same moment.
+    // Before the transfer core, which waits for the same moment of a limit and does not know who else does.
     FirstHand& outside = downloads_.first_hand();
-    outside_first_ = !outside_first_;
-    if (outside_first_ && outside.next_deadline() <= now) outside.on_deadline(now);
+    if (outside.next_deadline() <= now) outside.on_deadline(now);
     if (parts_.gossip.next_deadline() <= now) {
         parts_.gossip.on_deadline(now, parts_.gossip_out);
         drain();  // or an owner whose grace ends now is dropped, and taken in again at the news of its death
@@ -93,7 +92,6 @@ void Core::on_deadline() {
     if (parts_.store.next_deadline() <= now) parts_.store.tick(now);
     if (downloads_.next_deadline() <= now) downloads_.on_deadline(now);
     if (save_peers_at_ <= now) save_peers();
-    if (!outside_first_ && outside.next_deadline() <= now) outside.on_deadline(now);
     while (!later_.empty() && later_.begin()->first <= now) later_.extract(later_.begin()).mapped()();
     drain();
 }

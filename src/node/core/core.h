@@ -204,7 +204,6 @@ class Core final : private transfer::LocalBlobs {
     Gc gc_;
     Touches touches_;
     bool draining_ = false;
-    bool outside_first_ = false;
     bool started_ = false;
     std::unordered_map<repo::Token, RowsAnswer> reads_;
     std::unordered_map<repo::Token, WriteAnswer> writes_;

@@ -461,13 +461,12 @@ void FirstHand::give_turns() {
     for (const auto& [id, passage] : passages_) {
         if (passage->waits_for_its_turn()) waiting.emplace_back(Digest{}, id);
     }
-    if (waiting.empty()) return;
-    std::ranges::sort(waiting);
-    // Each time another one is first.
-    std::rotate(waiting.begin(), std::ranges::upper_bound(waiting, last_first_), waiting.end());
-    last_first_ = waiting.front();
+    std::ranges::sort(waiting, {}, [this](const Turn& turn) { return fetch_of(turn)->limit_tag(); });
     for (const Turn& turn : waiting) {
-        if (OutsideFetch* const one = fetch_of(turn)) one->go_on();
+        OutsideFetch* const one = fetch_of(turn);
+        if (one == nullptr) continue;
+        parts_.transfer.ask_ahead_of(parts_.now(), one->limit_tag(), parts_.transfer_out);
+        one->go_on();
     }
 }
 

@@ -165,7 +165,6 @@ class FirstHand {
     std::vector<std::unique_ptr<OutsideFetch>> ended_;
     std::map<directory::LookupId, Digest> asked_;
     std::uint64_t pulls_begun_ = 0;
-    Turn last_first_;  // of those that waited for their turn
     Instant came_{};   // the last chunk of any pull
     directory::LookupId next_ask_ = directory::LookupId{1} << 62U;
 };

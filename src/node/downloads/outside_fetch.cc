@@ -17,14 +17,16 @@ constexpr unsigned kTries = 6;  // without a chunk in between: about three secon
 constexpr unsigned kTriesOfSilence = 3;  // that a registry uses up which gives nothing at all: it has cost seconds
 constexpr std::size_t kBlockSize = 256U << 10U;
 constexpr std::size_t kPage = 4096;
-/// Where a limit holds all back, each takes so much at a time; a chunk from a peer is up to four times that.
-constexpr std::uint64_t kTurnBytes = 1U << 20U;
+/// Where a limit holds all back, each takes a turn's bytes at a time. By one of them a pull may be ahead of its limit.
+constexpr std::uint64_t kTurnsASecond = 50;
+constexpr std::uint64_t kTurnBytesMin = 16U << 10U;  // libcurl gives so many at once
 constexpr std::uint64_t kWorthWaiting = 512U << 10U;  // within the patience of a client
 constexpr Duration kTrickleMost = 120s;
 
 }  // namespace
 
 void OutsideFetch::stop() {
+    end_turn();
     fetch_.reset();
     ready_.clear();
     filling_ = {};
@@ -71,9 +73,30 @@ void OutsideFetch::end_trickle() {
 }
 
 void OutsideFetch::pay(std::uint64_t bytes) {
-    if (Meters* meters = parts_.options.meters) meters->upstream_bytes.add(bytes);
     each_pacer([&](Pacer& pacer) { pacer.pay(parts_.now(), bytes); });
-    turn_left_ -= std::min<std::uint64_t>(turn_left_, bytes);
+    parts_.transfer.on_outside_turn(tag_, bytes);
+}
+
+/// Paid for at once, as a chunk is: all that wait would else begin before the first bytes have come.
+void OutsideFetch::begin_turn() {
+    std::optional<std::uint64_t> rate;
+    each_pacer([&](const Pacer& pacer) {
+        if (pacer.limited()) rate = std::min(rate.value_or(pacer.rate()), pacer.rate());
+    });
+    if (!rate) return;
+    turn_left_ = std::max(*rate / kTurnsASecond, kTurnBytesMin);
+    pay(turn_left_);
+}
+
+void OutsideFetch::end_turn() {
+    if (turn_left_ > 0) each_pacer([&](Pacer& pacer) { pacer.give_back(turn_left_); });
+    turn_left_ = 0;
+}
+
+void OutsideFetch::count(std::uint64_t bytes) {
+    if (Meters* meters = parts_.options.meters) meters->upstream_bytes.add(bytes);
+    if (bytes > turn_left_) pay(bytes - turn_left_);
+    turn_left_ -= std::min(turn_left_, bytes);
     got_on_ = answered_ = true;
     since_gave_ += bytes;
     if (since_gave_ < kWorthWaiting) return;
@@ -83,12 +106,12 @@ void OutsideFetch::pay(std::uint64_t bytes) {
 
 /// The registry is there, and its line is in use, though nothing of it is of use yet.
 bool OutsideFetch::on_skipped(std::uint64_t bytes) {
-    pay(bytes);
+    count(bytes);
     return on_kept({});
 }
 
 bool OutsideFetch::on_bytes(ByteView bytes) {
-    pay(bytes.size());
+    count(bytes.size());
     return on_kept(bytes);
 }
 
@@ -138,7 +161,7 @@ void OutsideFetch::go_on() {
         parts_.transfer.on_upstream_bytes(parts_.now(), digest_);
         return;
     }
-    if (turn_left_ == 0) turn_left_ = kTurnBytes;
+    if (turn_left_ == 0) begin_turn();
     paused_ = false;
     gave_ = parts_.now();  // what waited for this
     fetch_->resume();
@@ -198,6 +221,7 @@ void OutsideFetch::on_stored(store::ChunkOutcome outcome) {
 
 void OutsideFetch::on_end(Status status, Duration rest) {
     const auto fetch = std::move(fetch_);            // ends with this call
+    end_turn();
     if (status && chunk_ >= grid().count()) return;  // what is left is stored, and then it is over
     failed(status ? Error{Errc::network, 0, "upstream sent a part of " + digest_.str() + " only"} : status.error(),
            rest);

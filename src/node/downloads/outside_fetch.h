@@ -28,6 +28,8 @@ class OutsideFetch : public Origin::Receiver {
     [[nodiscard]] bool waits_for_its_turn() const { return paused_ && fetch_ && !full(); }
     /// When asking for it makes sense.
     [[nodiscard]] Instant turn() const;
+    /// Of those that wait the lowest is next, among downloads from members too.
+    [[nodiscard]] transfer::LimitShare::Tag limit_tag() const { return tag_; }
     [[nodiscard]] bool fetching() const { return fetch_ != nullptr || landing_ != nullptr || !ready_.empty(); }
     /// When its registry last gave what is worth waiting for: not of one that trickles. Now, where a limit alone holds
     /// it back.
@@ -92,6 +94,11 @@ class OutsideFetch : public Origin::Receiver {
         if (Pacer* const own = place_.origin->pacer()) use(*own);
     }
     void pay(std::uint64_t bytes);
+    void begin_turn();
+    /// The limits get back what was not used of it.
+    void end_turn();
+    /// So many bytes have come.
+    void count(std::uint64_t bytes);
     void take_block();
     void store_next();
     void on_stored(store::ChunkOutcome outcome);
@@ -115,7 +122,8 @@ class OutsideFetch : public Origin::Receiver {
     Block filling_;
     std::deque<Piece> ready_;
     bool paused_ = false;
-    std::uint64_t turn_left_ = 0;  // bytes that may come now, whatever the limit
+    std::uint64_t turn_left_ = 0;  // bytes that are paid for, and may come now whatever the limit
+    transfer::LimitShare::Tag tag_ = 0;
     // What is being stored.
     std::shared_ptr<store::ChunkLanding> landing_;
     ChunkIndex stored_to_ = 0;
