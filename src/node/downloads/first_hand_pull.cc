@@ -76,6 +76,7 @@ void FirstHand::Pull::begin() {
         const std::string what = "too many blobs are being fetched from upstream; " + digest_.str() + " had no turn";
         return owner_.events_.failed(digest_, {Errc::busy, 0, what + ", ask again"});
     }
+    not_fetched_at_begin_ = not_fetched();
     const ChunkIndex here = partial->map().first_missing();
     if (rests()) return fetch_from(here);  // when that is over
     // Once: below they become its own links. Again only if chunks of another chain have replaced those since.
@@ -218,7 +219,7 @@ bool FirstHand::Pull::lets_catch_up() const {
 }
 
 void FirstHand::Pull::stop_if_caught_up() {
-    if (!granted && lets_catch_up() && has_second_hand()) stop();
+    if (!granted && lets_catch_up() && partial && not_fetched() > not_fetched_at_begin_) stop();
 }
 
 void FirstHand::Pull::give_back_lease(directory::Word word) {

@@ -112,6 +112,7 @@ class FirstHand::Pull final : public OutsideFetch {
     void tell_chunk(ChunkIndex chunk);
     /// Chunks are here that this pull has not taken from the registry.
     [[nodiscard]] bool has_second_hand() const;
+    [[nodiscard]] std::int64_t not_fetched() const { return std::int64_t{partial->map().set_count()} - fetched_; }
     /// The registry's chunk ends in another link than the chain by which those in front of it came.
     [[nodiscard]] bool refutes_members(ChunkIndex chunk) const;
     /// From the first chunk on, `alone`.
@@ -125,6 +126,7 @@ class FirstHand::Pull final : public OutsideFetch {
     std::optional<ChunkIndex> waits_with_;  // so many chunks, in wait_for_registry()
     Instant waits_until_{};                 // for one more
     ChunkIndex fetched_ = 0;  // chunks that it has taken from the registry
+    std::int64_t not_fetched_at_begin_ = 0;
     Bytes heard_;             // the links by which members' chunks came, if it goes on behind such
     Instant first_ = Instant::never();  // chunk that the registry gave
     Instant last_{};

@@ -90,6 +90,13 @@ struct Yielding : LeaseStory {
         other_takes_over(1, 0, 1);
         REQUIRE(origin.receiver == nullptr);
     }
+    void member_gives_chunk() {
+        disk.store->open_partial(own, blob.size(), [&](auto partial) {
+            const ChunkIndex next = (*partial)->map().first_missing();
+            const auto landing = store::ChunkLanding::first_hand(*partial, next, (*partial)->link_before(next));
+            disk.store->land(*landing, 0, store::make_block(ByteView(blob).first(kChunkSizeMin)), {}, [](auto) {});
+        });
+    }
     /// This node gets nothing of it. The registry gives what is taken. Returns the longest time without a byte.
     Duration successor_fetches_for(Duration span) {
         Duration pause{}, longest{};
@@ -420,13 +427,25 @@ TEST_CASE_FIXTURE(Yielding, "the paused fetch ends when the successor has caught
     hand_over();
     successor_fetches_for(9s);
     REQUIRE((origin.receiver != nullptr && origin.paused));
-    disk.store->open_partial(own, blob.size(), [&](auto partial) {
-        const ChunkIndex next = (*partial)->map().first_missing();
-        const auto landing = store::ChunkLanding::first_hand(*partial, next, (*partial)->link_before(next));
-        disk.store->land(*landing, 0, store::make_block(ByteView(blob).first(kChunkSizeMin)), {}, [](auto) {});
-    });
+    member_gives_chunk();
     successor_fetches_for(1500ms);
     CHECK(origin.receiver == nullptr);
+}
+
+TEST_CASE_FIXTURE(Yielding, "a chunk that a member gave before the pause does not end it") {
+    hand_over();
+    member_gives_chunk();
+    successor_fetches_for(10s);
+    CHECK((origin.receiver != nullptr && origin.paused));
+}
+
+TEST_CASE_FIXTURE(Yielding, "the paused fetch goes on when the registry refuses the successor") {
+    hand_over();
+    successor_fetches_for(8s);
+    REQUIRE((origin.receiver != nullptr && origin.paused));
+    other_says({.scope = Origin::Place{&origin, "library/app", false}.scope()}, wire::Told::not_now);
+    pass(1500ms);
+    CHECK((origin.receiver != nullptr && !origin.paused));
 }
 
 TEST_CASE_FIXTURE(Yielding, "a successor that has not caught up in 16 s is waited for no more") {
