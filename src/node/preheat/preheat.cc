@@ -19,6 +19,7 @@ namespace {
 constexpr Duration kStep = 500ms;
 constexpr Duration kWatchedFor = 3s;  // a command that waits asks twice a second
 constexpr Duration kDialAgain = 5ms;
+constexpr unsigned kBootsMax = 4;  // in which a node is waited for anew: it may crash for ever
 constexpr int kDepthMax = 4;  // of indexes in indexes
 
 #if defined(__x86_64__)
@@ -274,7 +275,7 @@ bool Preheat::make_room() {
     const auto least_needed = std::ranges::min_element(runs_, {}, [&](const Run& run) {
         return std::tuple(is_busy(run), core_.now() < run.watched_until, run.ended);
     });
-    if (is_busy(*least_needed)) return false;
+    if (is_busy(*least_needed) || core_.now() < least_needed->watched_until) return false;
     runs_.erase(least_needed);
     return true;
 }
@@ -379,9 +380,10 @@ void Preheat::tell_waiting() {
 void Preheat::tell(Run& run, const NodeId& node) {
     if (run.stopped) return core_.tell(node, wire::PullOrder{run.id, run.name, {}, 0});
     NodeState& state = run.nodes.at(node);
-    if (state.over()) return;
+    if (state.over() && !state.silent) return;
     state.asked = core_.now();
-    if (const Member* member = core_.gossip().find(node)) state.boot = member->boot_epoch;
+    const Member* member = core_.gossip().find(node);
+    if (member != nullptr && std::exchange(state.boot, member->boot_epoch) != member->boot_epoch) ++state.boots;
     if (!std::exchange(state.told, true)) state.heard = state.asked;
     const auto every = static_cast<std::uint64_t>(millis_of(pace_of(run.nodes.size()).every()));
     core_.tell(node, wire::PullOrder{run.id, run.name, run.manifests, every});
@@ -401,14 +403,14 @@ void Preheat::look_after(Run& run, const NodeId& node, NodeState& state, Duratio
         if (!was_gone) give_up(std::string(absence));
         return;
     }
-    const bool is_back = was_gone || member->boot_epoch != state.boot;
+    const bool is_back = was_gone || (member->boot_epoch != state.boot && state.boots < kBootsMax);
     if (is_back) {
         state.report.state = wire::PullState::running;
         state.report.text.clear();
         state.heard = now;
     }
-    state.silent = silent && !is_back;
-    if (state.silent) return give_up("it does not answer; is its version older?");
+    state.silent = (silent || state.silent) && !is_back;
+    if (state.silent) give_up("it does not answer; is its version older?");
     if (is_back || now >= std::max(state.heard, state.asked) + ask_again_after) run.to_tell.insert(node);
 }
 

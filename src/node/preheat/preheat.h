@@ -46,7 +46,8 @@ class Preheat {
         bool told = false;
         bool gone = false;    // it has failed only in that it died, stopped or left: it may come back
         bool silent = false;  // or in that it says nothing: it may yet, or start anew
-        BootEpoch boot = 0;   // in which it was told
+        BootEpoch boot = 0;   // in which it was told last
+        unsigned boots = 0;   // in which it was told
         Progress progress;
         Instant heard;  // or told first
         Instant asked;

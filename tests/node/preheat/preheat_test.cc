@@ -422,9 +422,26 @@ TEST_CASE("a node that was given up for its silence is taken in again") {
         node.pass(500ms);
         CHECK(node.orders().size() == 1);
     }
-    SUBCASE("it reports") { node.other_reports(2, id, 1000); }
+    SUBCASE("it is still asked, and answers") {
+        node.other_is_silent_for(5s);
+        CHECK(node.orders().size() == 1);
+        node.other_reports(2, id, 1000);
+    }
     node.pass(1s);
     CHECK_FALSE(other.over());
+}
+
+TEST_CASE("a node that keeps starting anew and never reports does not keep a pull from ending") {
+    Preheating node;
+    const std::uint64_t id = node.begin();
+    meet(node.core, 2);
+    node.pass(500ms);
+    node.give(node.bytes.size());
+    for (BootEpoch boot = 2; boot < 80; ++boot) {
+        meet(node.core, 2, boot);
+        node.pass(1s);
+    }
+    CHECK(node.preheat.find(id)->ended != Instant::never());
 }
 
 TEST_CASE("a stop reaches a node that was given up and pulls on, after the end too") {
@@ -457,6 +474,26 @@ TEST_CASE("a long pull is not forgotten for short ones before its command has se
     CHECK(node.preheat.find(large)->ended != Instant::never());
     node.begin();
     CHECK(node.preheat.find(large) == nullptr);
+}
+
+TEST_CASE("nor is one forgotten for a new one when all others still run") {
+    Preheating node;
+    const std::uint64_t first = node.begin();
+    node.make_image({{digest_of(HashAlg::sha256, as_bytes("never comes")), 1000}});
+    Origin::Receiver* const of_first = node.origin.receiver;
+    for (std::size_t i = 1; i < Preheat::kRunsMax; ++i) node.begin();
+    REQUIRE(node.preheat.watch(first) != nullptr);
+    node.origin.receiver = of_first;
+    node.give(node.bytes.size());
+    node.pass(100ms);
+    REQUIRE(node.preheat.find(first)->ended != Instant::never());
+    std::optional<Errc> refused;
+    node.preheat.begin({{"", "team/app", {}}, node.image, "all", ""}, [&](const Result<std::uint64_t>& begun) {
+        if (!begun) refused = begun.error().code;
+    });
+    node.pass(100ms);
+    CHECK(refused == Errc::busy);
+    CHECK(node.preheat.watch(first) != nullptr);
 }
 
 TEST_CASE("why of an image tells that there was no room for a layer") {
