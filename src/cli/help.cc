@@ -114,8 +114,9 @@ constexpr std::string_view kPeers =
 node), id, state, zone, gossip address, round trip, transport in use, bytes from
 it and to it, and for how long it has been in that state. Columns that do not
 fit the terminal are left out; --json has all. Beside the state, "quarantined"
-is one that sent what did not hold, "silent" one that takes requests for chunks
-and sends none, "slow" one whose chunks take a dozen times as long as others.
+is one that sent what did not hold, "blamed" the same for 10 minutes after its
+quarantine, "silent" one that takes requests for chunks and sends none, "slow"
+one whose chunks take a dozen times as long as others.
 
 Usage:
   fastreg peers [--watch [--times N]] [FLAGS]

@@ -133,14 +133,16 @@ std::vector<Cell> row_of_peer(const Json& peer) {
     const std::string state = text_at(peer, {"state"});
     const bool self = flag_at(peer, {"self"});
     const bool quarantined = flag_at(peer, {"quarantined"});  // it sent what does not hold: asked for nothing
+    const bool blamed = flag_at(peer, {"blamed"});            // that is proven, and told for longer
     const bool silent = flag_at(peer, {"silent"});            // it takes requests for chunks, and sends none
     const bool slow = flag_at(peer, {"slow"});
     const Json& rtt = at(peer, {"rtt_ms"});
     const bool since = at(peer, {"state_since_s"}).is_number();
     return {{or_dash(text_at(peer, {"name"})) + (self ? " *" : ""), self ? Style::bold : Style::plain},
             {text_at(peer, {"node_id"}).substr(0, 8), Style::dim},
-            {or_dash(state) + (quarantined ? ", quarantined" : "") + (silent ? ", silent" : slow ? ", slow" : ""),
-             quarantined || silent || slow ? Style::bad : style_of_state(state)},
+            {or_dash(state) + (quarantined ? ", quarantined" : blamed ? ", blamed" : "") +
+                 (silent ? ", silent" : slow ? ", slow" : ""),
+             quarantined || blamed || silent || slow ? Style::bad : style_of_state(state)},
             {or_dash(text_at(peer, {"zone"}))},
             {or_dash(text_at(peer, {"gossip_addr"}))},
             {rtt.is_number() ? human_millis(rtt.get<double>()) : "-"},

@@ -12,7 +12,8 @@ namespace {
 using PeerRank = std::tuple<bool, bool, std::uint64_t, bool>;
 
 PeerRank rank_of(const Json& peer) {
-    const bool named = flag_at(peer, {"quarantined"}) || flag_at(peer, {"silent"}) || flag_at(peer, {"slow"});
+    const bool named = flag_at(peer, {"quarantined"}) || flag_at(peer, {"blamed"}) || flag_at(peer, {"silent"}) ||
+                       flag_at(peer, {"slow"});
     return {flag_at(peer, {"self"}), named, number_at(peer, {"rate_in"}) + number_at(peer, {"rate_out"}),
             text_at(peer, {"state"}) != "alive"};
 }

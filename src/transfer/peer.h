@@ -104,6 +104,9 @@ class Peer {
     /// The lie is proven: this quarantine stands, whatever becomes of other doubts.
     void convict();
     [[nodiscard]] bool convicted(Instant now) const { return now < convicted_until_; }
+    /// Until when operators are told of a proven lie. The download that found it asks that peer no more, so the
+    /// quarantine is not renewed, and may be over long before the download is.
+    [[nodiscard]] Instant blamed_until() const { return named == 0 ? Instant{} : convicted_until_ + kBlameToldFor; }
     /// The lie was another's.
     void absolve();
     [[nodiscard]] bool quarantined(Instant now) const { return now < quarantine_until_; }
@@ -133,6 +136,7 @@ class Peer {
     static constexpr Duration kHiccup = 100ms;
     static constexpr std::size_t kSamples = 16;
     static constexpr Duration kToldFor = 60s;  // longer than from one scrape of the metrics to the next
+    static constexpr Duration kBlameToldFor = 600s;
 
     // Side by side, since they are read of every neighbour with every message.
     Instant avoid_until_{};

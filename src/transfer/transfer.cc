@@ -337,7 +337,7 @@ std::vector<PeerTotals> Transfer::peers(Instant now) const {
     std::vector<PeerTotals> all;
     for (const auto& [node, peer] : impl_->context.peers) {
         all.push_back({node, peer.bytes_in, peer.bytes_out, peer.rtt(), peer.quarantined(now), peer.named,
-                       peer.silent_until(), peer.slow_until()});
+                       peer.silent_until(), peer.slow_until(), peer.blamed_until()});
     }
     return all;
 }

@@ -87,6 +87,7 @@ struct PeerTotals {
     std::uint64_t named = 0;  // so often it was the one to blame
     Instant silent_until{};   // in the future: it takes requests for chunks, and sends nothing or next to nothing
     Instant slow_until{};     // in the future: its chunks take a dozen times as long as those of others
+    Instant blamed_until{};   // in the future: it was the one to blame, of late
 };
 
 /// Chunks that other nodes asked for.

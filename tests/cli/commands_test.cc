@@ -86,7 +86,7 @@ TEST_CASE("peers has one row a member and fits the terminal") {
 }
 
 TEST_CASE("peers says who is asked in vain") {
-    for (const std::string word : {"silent", "slow"}) {
+    for (const std::string word : {"silent", "slow", "blamed"}) {
         json peers = json::parse(kPeers);
         peers[1][word] = true;
         const FakeNode fake(Script{{"GET /v1/peers", {json_reply(200, peers.dump())}}});

@@ -41,6 +41,12 @@ TEST_CASE("a watch shows those that bytes move with now, however much others sen
     CHECK(number_at(shown[2], {"rate_out"}) == 300);
 }
 
+TEST_CASE("a watch keeps one that was blamed in sight, though nothing comes from it any more") {
+    Json peers = hundred_peers();
+    peers[70]["blamed"] = true;
+    CHECK(text_at(PeerWatch().frame(Instant{} + 1s, peers, 2).back(), {"node_id"}) == "70");
+}
+
 TEST_CASE("peers --watch does not scroll its head off a terminal, and a pipe gets every member") {
     const FakeNode fake(Script{{"GET /v1/peers", {json_reply(200, hundred_peers().dump())}}});
     const std::vector<std::string> words{"peers", "--watch", "--times", "1", "--data-dir", fake.data_dir()};

@@ -104,6 +104,19 @@ TEST_CASE("quarantine doubles to its limit and an absolved peer is asked at once
     CHECK(peer.usable(now));
 }
 
+TEST_CASE("a suspect is not told of as blamed, a convict is") {
+    // The lie may have been another's.
+    Peer peer{NodeId{}};
+    const Instant now{1};
+    peer.quarantine(now, {});
+    CHECK(peer.blamed_until() < now);
+    peer.absolve();
+    CHECK(peer.blamed_until() < now);
+    peer.quarantine(now, {});
+    peer.convict();
+    CHECK(peer.blamed_until() == peer.quarantined_until() + 600s);
+}
+
 TEST_CASE("bad chunks of several blobs that were on their way together are one offence") {
     // Seed 36182: the only holder was sound again after seconds, and nobody asked it for ten minutes.
     Peer peer{NodeId{}};

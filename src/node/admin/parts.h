@@ -77,7 +77,8 @@ struct Admin::Gauges {
           quarantined(m.gauge("fastreg_peer_quarantined",
                               "Peers that are asked for nothing for a while, after bytes or links that did not hold")),
           quarantined_id(m.gauge("fastreg_peer_quarantined_id",
-                                 "Of those the one whose time ends last: the first 8 hex digits of its id, or 0")),
+                                 "Of those the one whose time ends last, and for 10 min more if its fault is proven: "
+                                 "the first 8 hex digits of its id, or 0")),
           silent(m.gauge("fastreg_peer_silent",
                          "Peers that left requests for chunks unanswered in the last minute: silent or withholding")),
           silent_id(m.gauge("fastreg_peer_silent_id",

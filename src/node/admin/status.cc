@@ -202,6 +202,7 @@ void Admin::peers(const OnAdminAnswer& answer) {
             {"bytes_in", known ? moved->second.bytes_in : 0},
             {"bytes_out", known ? moved->second.bytes_out : 0},
             {"quarantined", known && moved->second.quarantined},
+            {"blamed", known && moved->second.blamed_until > core_.now()},
             {"silent", known && moved->second.silent_until > core_.now()},
             {"slow", known && moved->second.slow_until > core_.now()},
             {"self", self},
@@ -250,8 +251,11 @@ AdminAnswer Admin::metrics_page() {
     set(gauges_->quarantined, quarantines.size());
     // As a number, for no label names a peer.
     const auto number_of = [](const NodeId& node) { return std::stoull(node.brief(), nullptr, 16); };
-    set(gauges_->quarantined_id, quarantines.empty() ? 0 : number_of(longest->node));
     const auto peers = core_.transfer().peers(core_.now());
+    const auto blamed = std::ranges::max_element(peers, {}, &transfer::PeerTotals::blamed_until);
+    const bool of_late = blamed != peers.end() && blamed->blamed_until > core_.now();
+    set(gauges_->quarantined_id,
+        !quarantines.empty() ? number_of(longest->node) : of_late ? number_of(blamed->node) : 0);
     const auto tell_of = [&](Instant transfer::PeerTotals::*until, Gauge& count, Gauge& latest) {
         const auto told = std::ranges::count_if(peers, [&](Instant end) { return end > core_.now(); }, until);
         count.set(told);

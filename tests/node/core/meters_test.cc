@@ -207,6 +207,37 @@ struct Page {
     Admin admin{*node.core, *node.mesh, node.metrics, {&local, &from_peers, &upstream}, facts()};
 };
 
+/// The same of a core that pulls a blob, and whose peers and time are played by the test.
+struct PlayedPage : Metered {
+    std::string get(const std::string& path) {
+        http::Request request;
+        request.path = path;
+        std::optional<AdminAnswer> got;
+        admin.handle(request, "", true, [&](AdminAnswer answer) { got = std::move(answer); });
+        for (int i = 0; i < 200 && !got; ++i) {
+            net.time = net.time + 50ms;
+            core.on_deadline();
+        }
+        REQUIRE(got);
+        return got->body;
+    }
+    /// Peer n says that it has all of the blob.
+    void source(unsigned n) {
+        meet(core, n);
+        core.downloads().acquire(blob.digest, blob.data.size(), false, peer(n), [](const Status&) {});
+        wire::Map map;
+        map.digest = blob.digest;
+        map.size = blob.data.size();
+        map.complete = true;
+        core.on_transfer(peer(n), map);
+    }
+    store::TestBlob blob = store::make_blob(kChunkSizeMin * 2, 1);
+    uv::Loop loop;
+    LiveNode sockets{loop, 2};
+    Counter local, from_peers, upstream;
+    Admin admin{core, *sockets.mesh, metrics, {&local, &from_peers, &upstream}, Page::facts()};
+};
+
 }  // namespace
 
 TEST_CASE("the page says how many peers are in quarantine") {
@@ -224,6 +255,22 @@ TEST_CASE("the page says how many peers are in quarantine") {
     CHECK(page.says("fastreg_peer_quarantined 1"));
     CHECK(page.says("fastreg_peer_quarantined_id " + std::to_string(std::stoull(peer(1).brief(), nullptr, 16))));
     CHECK(page.says("fastreg_peers_blamed_total 1"));
+}
+
+TEST_CASE("a proven liar is named for ten minutes after its quarantine") {
+    // It is asked no more, so it lies no more: after 30 s of a long fan-out nothing told who it was.
+    PlayedPage page;
+    page.source(1);
+    page.core.on_transfer(peer(1), wire::Have{page.blob.digest, {2}});
+    const std::string gauge = "\nfastreg_peer_quarantined_id ";
+    const std::string id = std::to_string(std::stoull(peer(1).brief(), nullptr, 16));
+    page.net.time = page.net.time + 10min;
+    CHECK(page.get("/metrics").find("\nfastreg_peer_quarantined 0\n") != std::string::npos);
+    CHECK(page.get("/metrics").find(gauge + id + "\n") != std::string::npos);
+    CHECK(page.get("/v1/peers").find(R"("blamed":true)") != std::string::npos);
+    page.net.time = page.net.time + 1min;
+    CHECK(page.get("/metrics").find(gauge + "0\n") != std::string::npos);
+    CHECK(page.get("/v1/peers").find(R"("blamed":true)") == std::string::npos);
 }
 
 TEST_CASE("a chunk that is called off is not counted as asked for again") {
