@@ -129,7 +129,7 @@ Examples:
 Flags:
   -w, --watch        draw anew each second until Ctrl-C, with rates; on a
                      terminal the busiest that fit; with --json one document
-                     a line
+                     a line; a node that restarts is waited for
   --times N          with --watch: stop after N times, 1 or more
 )";
 
@@ -169,7 +169,7 @@ Exit code 4: neither this node nor any other that it knows of holds the blob.
 
 Flags:
   -w, --watch        draw anew each second until Ctrl-C; with --json one
-                     document a line
+                     document a line; a node that restarts is waited for
   --times N          with --watch: stop after N times, 1 or more
 )";
 

@@ -49,6 +49,7 @@ Answer ask(const AdminClient& client, std::string_view method, std::string_view 
                                  reply.error().code == Errc::timeout;
         answer.exit = unreachable ? Exit::unreachable : Exit::failed;
         answer.complaint = reply.error().what;
+        answer.unanswered = true;
         return answer;
     }
     answer.json = Json::parse(reply->body, nullptr, false);

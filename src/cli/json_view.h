@@ -33,6 +33,7 @@ struct Answer {
     Exit exit = Exit::done;
     std::string complaint;
     Json json;
+    bool unanswered = false;  // no connection, or no whole answer on it
 
     [[nodiscard]] bool ok() const { return exit == Exit::done; }
 };

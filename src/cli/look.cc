@@ -207,17 +207,23 @@ Answer all_blobs(const AdminClient& node, std::uint64_t limit) {
     }
 }
 
-/// Asks and prints; with --watch again each second, until a signal or for so many times.
+/// Asks and prints; with --watch again each second, until a signal or for so many times. A node that was shown
+/// once is waited for when it is lost; `on_lost` is told.
 Exit ask_and_print(const Invocation& invocation, const AdminClient& node, const std::string& path,
                    const Console& console, const Pace& pace,
-                   const std::function<void(const Json&, const Console&)>& print) {
+                   const std::function<void(const Json&, const Console&)>& print,
+                   const std::function<void()>& on_lost = {}) {
+    bool shown = false;
     bool was_missing = false;
+    bool was_lost = false;
     for (std::uint64_t round = 1;; ++round) {
         const Answer answer = ask(node, "GET", path);
         const bool may_come =
             answer.exit == Exit::not_found || text_at(answer.json, {"error", "code"}) == "unavailable";
-        if (may_come && invocation.watch && round != invocation.times) {
-            if (!was_missing) console.complain(answer.complaint + "; waiting for it");
+        const bool lost = shown && answer.unanswered;
+        if ((may_come || lost) && invocation.watch && round != invocation.times) {
+            if (lost ? !was_lost : !was_missing) console.complain(answer.complaint + "; waiting for it");
+            if (lost && on_lost) on_lost();
         } else if (!answer.ok()) {
             return refuse(answer, console);
         } else if (invocation.json) {
@@ -228,7 +234,9 @@ Exit ask_and_print(const Invocation& invocation, const AdminClient& node, const 
             if (invocation.watch && !console.terminal && round > 1) console.out << '\n';
             print(answer.json, console.resized());
         }
-        was_missing = !answer.ok();
+        shown = shown || answer.ok();
+        was_missing = may_come;
+        was_lost = lost;
         console.out.flush();
         if (!invocation.watch || round == invocation.times || !console.out) return Exit::done;
         pause_for(pace.watch);
@@ -246,7 +254,8 @@ Exit show_peers(const Invocation& invocation, const AdminClient& node, const Con
     if (!invocation.watch) return ask_and_print(invocation, node, "/v1/peers", console, pace, print_peers);
     PeerWatch watch;
     return ask_and_print(invocation, node, "/v1/peers", console, pace,
-                         [&](const Json& peers, const Console& to) { print_watched_peers(watch, peers, to); });
+                         [&](const Json& peers, const Console& to) { print_watched_peers(watch, peers, to); },
+                         [&] { watch = {}; });  // a node that starts anew counts from 0
 }
 
 Exit show_blobs(const Invocation& invocation, const AdminClient& node, const Console& console) {

@@ -143,6 +143,27 @@ TEST_CASE("peers --watch redraws, and with --json gives one document a line") {
     CHECK(sizes == std::vector<std::size_t>{2, 0, 0});
 }
 
+TEST_CASE("a watch waits for a node that restarts, and not for one that it never saw") {
+    // Who restarts a node watches it come back.
+    const auto peers = [](std::uint64_t bytes) {
+        return json_reply(200, json::array({{{"node_id", "ab"}, {"bytes_in", bytes}}}).dump());
+    };
+    const FakeNode fake(Script{{"GET /v1/peers", {peers(0), "", "", peers(7), peers(7), "gone"}}});
+    const std::vector<std::string> words{"peers", "--watch", "--times", "4", "--data-dir", fake.data_dir()};
+    const Ran watched = run_cli(words, 120);
+    CHECK(watched.code() == 0);
+    CHECK(std::ranges::count(watched.err, '\n') == 1);
+    CHECK(watched.says("; waiting for it"));
+    CHECK(watched.says("7 B"));
+    CHECK(watched.out.ends_with("-      -\n"));  // no rate from the counts of two runs
+    const Ran ended = run_cli(words);
+    CHECK(ended.code() == 3);  // still gone at the last time
+    CHECK(ended.says("; waiting for it"));
+    const Ran never = run_cli(words);
+    CHECK(never.code() == 3);
+    CHECK_FALSE(never.says("; waiting for it"));
+}
+
 TEST_CASE("blob --watch waits for a blob that nobody has yet") {
     // It is started before the fan-out that it is to show.
     const std::string none = json_reply(404, R"({"error":{"code":"not_found","message":"nobody has it"}})");
