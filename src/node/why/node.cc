@@ -15,16 +15,17 @@ void why_members(const NodeFacts& node, Causes& causes) {
         names.push_back(node_in_words(away));
         ids.push_back(away.id.str());
     }
+    const std::string who = listed(names, 8, node.members - node.reachable - names.size());
     if (node.reachable == 0) {
         causes.problem(cause::kCutOff,
                        node.name + " reaches none of the " + count_of(node.members, "other member") + " it knows: " +
-                           listed(names) + ".",
+                           who + ".",
                        "`fastreg doctor` here; `nc -vz HOST 7946` to one of them: either they are down, or the network "
                        "of this node is.")
             .with("nodes", ids);
     } else if (!names.empty()) {
-        causes.plain(cause::kMembersAway, "Out of reach: " + listed(names) +
-                                              ". What only they hold cannot be had until they are back.",
+        causes.plain(cause::kMembersAway,
+                     "Out of reach: " + who + ". What only they hold cannot be had until they are back.",
                      "Start them; one that is gone for good is replaced by an empty node at its address.")
             .with("nodes", ids);
     }

@@ -83,14 +83,15 @@ std::string count_of(std::uint64_t count, std::string_view noun) {
     return std::to_string(count) + " " + std::string(noun) + (count == 1 ? "" : "s");
 }
 
-std::string listed(const std::vector<std::string>& words, std::size_t most) {
+std::string listed(const std::vector<std::string>& words, std::size_t most, std::size_t unnamed) {
     std::string text;
+    const std::size_t all = words.size() + unnamed;
     const std::size_t shown = words.size() > most ? most : words.size();
     for (std::size_t i = 0; i < shown; ++i) {
-        if (i > 0) text += i + 1 == words.size() ? " and " : ", ";
+        if (i > 0) text += i + 1 == all ? " and " : ", ";
         text += words[i];
     }
-    if (words.size() > shown) text += " and " + std::to_string(words.size() - shown) + " more";
+    if (all > shown) text += " and " + std::to_string(all - shown) + " more";
     return text;
 }
 

@@ -198,7 +198,7 @@ void why_reference(const NodeFacts& node, const ReferenceFacts& reference, Cause
 [[nodiscard]] std::string node_in_words(const KnownNode& node);
 /// "1 chunk", "3 chunks".
 [[nodiscard]] std::string count_of(std::uint64_t count, std::string_view noun);
-/// "a, b and 3 more".
-[[nodiscard]] std::string listed(const std::vector<std::string>& words, std::size_t most = 8);
+/// "a, b and 3 more"; `unnamed` are there beyond the words.
+[[nodiscard]] std::string listed(const std::vector<std::string>& words, std::size_t most = 8, std::size_t unnamed = 0);
 
 }  // namespace fastreg::node

@@ -473,6 +473,22 @@ TEST_CASE("why: an owner is away for as long as it is, not since the machine sta
     CHECK(owners.find(" s)") != std::string::npos);
 }
 
+TEST_CASE("why: all members that are away are counted, though few are named") {
+    // Of a rack of 40 it said "and 8 more".
+    Asking node;
+    for (unsigned n = 2; n < 42; ++n) meet(node.core, n);
+    for (int i = 0; i < 600 && node_facts(node.core).reachable > 0; ++i) node.pass(1s);
+    NodeFacts facts = node_facts(node.core);
+    REQUIRE(facts.members == 40);
+    Causes cut_off;
+    why_node(facts, cut_off);
+    CHECK(tells(cause_of(cut_off.all(), "node_cut_off"), " and 32 more."));
+    facts.reachable = 1;
+    Causes away;
+    why_node(facts, away);
+    CHECK(tells(cause_of(away.all(), "members_away"), " and 31 more."));
+}
+
 TEST_CASE("why: the receive pool is used up") {
     uv::Loop loop;
     LiveNode node(loop, 1);
