@@ -8,7 +8,7 @@ namespace fastreg::transfer {
 namespace {
 
 constexpr double kRateSeconds = 2;
-constexpr std::size_t kPeersTold = 64;
+constexpr std::size_t kPeersTold = 64;  // and the neighbours beyond those
 
 }  // namespace
 
@@ -42,9 +42,13 @@ double Rate::per_second(Instant now) const {
 }
 
 std::vector<PeerSaid> Download::said() const {
-    auto all = swarm_.said();
-    if (all.size() > kPeersTold) all.resize(kPeersTold);
-    return all;
+    const auto is_neighbour = [this](const PeerSaid& peer) { return swarm_.find(peer.node) != nullptr; };
+    std::vector<PeerSaid> told;
+    for (const PeerSaid& peer : swarm_.said()) {
+        if (told.size() < kPeersTold || is_neighbour(peer)) told.push_back(peer);
+    }
+    std::ranges::stable_partition(told, is_neighbour);
+    return told;
 }
 
 DownloadView Download::explain(Instant now) const {
@@ -85,7 +89,9 @@ DownloadView Download::explain(Instant now) const {
         if (const Neighbour* neighbour = swarm_.find(peer.node)) {
             told.chunks = neighbour->has.set_count();
             told.complete = neighbour->complete;
+            told.neighbour = true;
         }
+        if (peer.said == Said::busy) told.busy_ago = now - peer.busy_at;
         told.asked = static_cast<std::size_t>(std::ranges::count_if(
             requests_.all(), [&](const Request& r) { return r.from == peer.node && r.at_peer; }));
         const Peer* known = context_.find_peer(peer.node);

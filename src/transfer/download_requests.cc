@@ -92,7 +92,7 @@ void Download::on_busy(Instant now, const NodeId& from, const wire::Busy& messag
     if (message.request == 0) return on_no_place(now, from, message, out);
     const Request* request = requests_.find(from, message.request);
     if (request == nullptr) return;
-    swarm_.note(from, Said::busy);
+    swarm_.note_busy(now, from);
     Peer& peer = context_.peer(from);
     peer.on_round_trip(now - request->sent);
     // A source that offers is alive: asked again at once by all who wait, it would send refusals and nothing else.

@@ -115,7 +115,7 @@ void Download::on_no_place(Instant now, const NodeId& at, const wire::Busy& mess
     note_answer(*neighbour);
     const bool displaced = neighbour->answered && message.try_instead.size() == 1;
     if (message.whole) on_no_place_at_whole_copy(now);
-    swarm_.note(at, Said::busy);
+    swarm_.note_busy(now, at);
     remove_neighbour(now, at, kRedial, out);
     if (displaced && swarm_.dial_this(now, message.try_instead.front(), context_)) {
         on_dialled(message.try_instead.front(), false, out);

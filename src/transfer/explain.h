@@ -33,6 +33,7 @@ enum class Said : std::uint8_t {
 struct PeerSaid {
     NodeId node;
     Said said = Said::not_asked;
+    Instant busy_at{};  // when it said so last
 };
 
 struct PeerView {
@@ -43,6 +44,8 @@ struct PeerView {
     std::size_t asked = 0;     // chunks of this blob that are outstanding there
     Duration silent{};         // no byte on outstanding chunks of any blob for so long; 0 when it moves
     Duration chunk_takes{};    // from request to last byte, of late and of any blob; 0 before the first
+    Duration busy_ago{};       // with Said::busy: since it said so
+    bool neighbour = false;
 };
 
 /// Of the chunks that readers wait for, the first; else the one asked for longest ago, or the first that is missing.
@@ -71,7 +74,7 @@ struct DownloadView {
     bool jammed = false;                    // see jam.h
     std::optional<AwaitedChunk> awaited;
     std::map<NodeId, std::uint64_t> size_claims;  // while the size is not known
-    std::vector<PeerView> peers;            // those that answer first
+    std::vector<PeerView> peers;            // neighbours first, all of them; of the others some
 };
 
 /// A node that is asked for nothing for a while, because of what it sent or claimed.

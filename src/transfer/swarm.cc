@@ -188,6 +188,11 @@ void Swarm::note(const NodeId& node, Said said) {
     if (Candidate* candidate = candidates_.find(node)) candidate->said = said;
 }
 
+void Swarm::note_busy(Instant now, const NodeId& node) {
+    note(node, Said::busy);
+    if (Candidate* candidate = candidates_.find(node)) candidate->busy_at = now;
+}
+
 std::vector<PeerSaid> Swarm::said() const {
     std::vector<PeerSaid> all;
     for (const auto& [node, candidate] : candidates_) {
@@ -198,9 +203,13 @@ std::vector<PeerSaid> Swarm::said() const {
             const bool kept = said == Said::busy || said == Said::link_lost || said == Said::no_answer;
             said = kept ? said : neighbour->answered ? Said::answers : Said::waited_for;
         }
-        all.push_back({node, said});
+        all.push_back({node, said, candidate.busy_at});
     }
     std::ranges::stable_partition(all, [](const PeerSaid& peer) { return peer.said == Said::answers; });
+    for (const auto& [node, neighbour] : neighbours_) {
+        if (candidates_.contains(node)) continue;  // else it was let in when there was no room to remember it
+        all.push_back({node, neighbour.answered ? Said::answers : Said::waited_for});
+    }
     return all;
 }
 

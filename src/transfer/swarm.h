@@ -85,6 +85,7 @@ class Swarm {
 
     /// What it said, or did not say, last; for those who ask why.
     void note(const NodeId& node, Said said);
+    void note_busy(Instant now, const NodeId& node);
     /// Of everybody that could be a source, but for guesses; those that answer first.
     [[nodiscard]] std::vector<PeerSaid> said() const;
 
@@ -126,10 +127,11 @@ class Swarm {
     struct Candidate {
         bool complete = false;
         bool banned = false;
-        Instant not_before{};
-        unsigned failures = 0;
         Said said = Said::not_asked;
         bool named = true;  // by somebody, or by its own map
+        unsigned failures = 0;
+        Instant not_before{};
+        Instant busy_at{};
     };
     [[nodiscard]] bool may_dial(Instant now, const NodeId& node, const Candidate& candidate,
                                 const Context& context) const;

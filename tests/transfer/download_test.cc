@@ -468,6 +468,31 @@ TEST_CASE("a download tells whom it asked, what they said, how fast it is, and w
     CHECK(rig.core.quarantines(rig.now + 60s).empty());
 }
 
+TEST_CASE("of hundreds of nodes a download tells its neighbours first, and how old a refusal is") {
+    // One whose last word was "busy" was cut off behind 64 that had never been asked.
+    CoreRig rig;
+    rig.start();
+    rig.source(255);
+    rig.core.on_message(rig.now, node(255), wire::Busy{rig.all<FetchChunk>().front().request, rig.digest, {}}, rig.out);
+    for (unsigned n = 1; n < 150; ++n) rig.core.on_holders(rig.now, rig.digest, {}, {{node(n), false}}, rig.out);
+    rig.core.on_message(rig.now, node(1), wire::Busy{0, rig.digest, {}}, rig.out);  // it has no place
+    const auto told = [&](unsigned n) {
+        const auto peers = rig.core.explain(rig.now + 7s, rig.digest)->peers;
+        CHECK(std::ranges::is_partitioned(peers, &PeerView::neighbour));
+        const auto at = std::ranges::find(peers, node(n), &PeerView::node);
+        REQUIRE(at != peers.end());
+        return *at;
+    };
+    CHECK(told(255).neighbour);
+    CHECK(told(255).busy_ago == 7s);
+    CHECK_FALSE(told(1).neighbour);
+    CHECK(told(1).said == Said::busy);
+    CHECK(told(1).busy_ago == 7s);
+    for (unsigned n = 256; n < 800; ++n) rig.core.on_holders(rig.now, rig.digest, {}, {{node(n), false}}, rig.out);
+    rig.core.on_message(rig.now, node(900), wire::Interest{rig.digest, rig.grid.blob_size(), 0}, rig.out);
+    CHECK(told(900).neighbour);  // there is no room for it among the candidates
+}
+
 TEST_CASE("a rate is that of the last seconds, and of the first moment as well") {
     Rate rate;
     CHECK(rate.per_second({}) == 0);

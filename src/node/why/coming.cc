@@ -13,20 +13,29 @@ using transfer::Said;
 
 constexpr Duration kSlowDisk = 1s;
 constexpr Duration kChunkSlow = 250ms;  // from request to last byte
+constexpr Duration kBusyFor = 5s;       // an older refusal says nothing of the present
 
-/// Names and ids of those that said one of these.
+/// Names and ids of those that a sentence is about.
 struct Told {
     std::vector<std::string> names;
     std::vector<std::string> ids;
 };
-Told who_said(const BlobFacts& blob, std::initializer_list<Said> words) {
+template <class Fits>
+Told those_that(const BlobFacts& blob, Fits fits) {
     Told told;
     for (const auto& peer : blob.download->peers) {
-        if (std::ranges::find(words, peer.said) == words.end()) continue;
+        if (!fits(peer)) continue;
         told.names.push_back(node_in_words(blob.who(peer.node)));
         told.ids.push_back(peer.node.str());
     }
     return told;
+}
+Told who_said(const BlobFacts& blob, std::initializer_list<Said> words) {
+    return those_that(blob, [&](const transfer::PeerView& peer) { return std::ranges::count(words, peer.said) > 0; });
+}
+bool is_busy(const transfer::PeerView& peer) { return peer.said == Said::busy && peer.busy_ago < kBusyFor; }
+bool is_asked(const transfer::PeerView& peer) {
+    return peer.said == Said::answers || is_busy(peer) || (peer.said == Said::busy && peer.neighbour);
 }
 
 /// Below this a chunk is under way, not late.
@@ -70,7 +79,7 @@ void why_how_far(const BlobFacts& blob, Causes& causes) {
         }
         text += ".";
     }
-    const Told sources = who_said(blob, {Said::answers, Said::busy});
+    const Told sources = those_that(blob, is_asked);
     if (!sources.names.empty()) text += " Asked of " + listed(sources.names) + ".";
     Cause& told = causes.plain(cause::kDownloading, text + late_chunk(blob));
     if (pull.awaited) told.with("awaited_chunk", static_cast<std::uint64_t>(pull.awaited->chunk));
@@ -184,7 +193,7 @@ void why_coming(const NodeFacts& node, const BlobFacts& blob, Causes& causes) {
             .with("silent_ms", static_cast<std::uint64_t>(millis_of(peer.silent)));
     }
     why_slow(blob, causes);
-    if (const Told busy = who_said(blob, {Said::busy}); !busy.names.empty()) {
+    if (const Told busy = those_that(blob, is_busy); !busy.names.empty()) {
         causes.plain(cause::kPeerBusy,
                      listed(busy.names) + " answered busy: all its upload slots are taken by others. It is asked again "
                      "in a moment.",

@@ -234,6 +234,19 @@ TEST_CASE("a blob on its way, and peers that are not asked: only what concerns i
     CHECK(codes_of(blob) == Codes{"downloading"});
 }
 
+TEST_CASE("a refusal of minutes ago is not told as the present") {
+    // A node that once had no place for a neighbour was "asked again in a moment" for as long as the pull took.
+    auto blob = facts();
+    blob.download = transfer::DownloadView{};
+    blob.download->peers = {{.node = peer(1), .said = transfer::Said::busy, .busy_ago = 120s, .neighbour = true},
+                            {.node = peer(2), .said = transfer::Said::busy, .busy_ago = 120s},
+                            {.node = peer(3), .said = transfer::Said::busy, .busy_ago = 1s}};
+    Causes causes;
+    why_blob({}, blob, causes);
+    CHECK(causes.all().at(0).text.ends_with("Asked of node1 and node3."));
+    CHECK(causes.all().at(1).text.starts_with("node3 answered busy"));
+}
+
 TEST_CASE("a slow peer is told with its milliseconds") {
     // "takes less than 1 s for a chunk" read like praise.
     auto blob = facts();
