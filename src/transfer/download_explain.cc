@@ -8,6 +8,7 @@ namespace fastreg::transfer {
 namespace {
 
 constexpr double kRateSeconds = 2;
+constexpr double kRateChunks = 4;
 constexpr std::size_t kPeersTold = 64;  // and the neighbours beyond those
 
 }  // namespace
@@ -27,19 +28,22 @@ std::string_view name_of(Said said) {
     return "not_asked";
 }
 
-double Rate::left(Instant now) const { return sum_ * std::exp(-seconds_of(now - at_) / kRateSeconds); }
-
 void Rate::add(Instant now, std::uint64_t bytes) {
-    if (sum_ == 0) first_ = now;
-    sum_ = left(now) + static_cast<double>(bytes);
+    const double gap = chunks_ == 0 ? 0 : seconds_of(now - at_);
+    // How long the first ones took is not known.
+    const double kept = seconds_ == 0 ? 0 : std::max(std::exp(-gap / kRateSeconds), 1 - 1 / kRateChunks);
+    bytes_ = bytes_ * kept + static_cast<double>(bytes);
+    chunks_ = chunks_ * kept + 1;
+    seconds_ = seconds_ * kept + gap;
     at_ = now;
 }
 
 double Rate::per_second(Instant now) const {
-    if (sum_ == 0) return 0;
-    const double age = std::max(seconds_of(now - first_), 0.05);
-    return left(now) / (kRateSeconds * (1 - std::exp(-age / kRateSeconds)));
+    if (chunks_ == 0 || seconds_of(now - at_) > std::max(kRateSeconds, kRateChunks * seconds_ / chunks_)) return 0;
+    return bytes_ / std::max(seconds_, 0.05);
 }
+
+bool Rate::just_begun() const { return seconds_ < 0.25; }
 
 std::vector<PeerSaid> Download::said() const {
     const auto is_neighbour = [this](const PeerSaid& peer) { return swarm_.find(peer.node) != nullptr; };
@@ -62,6 +66,7 @@ DownloadView Download::explain(Instant now) const {
     for (const Request& request : requests_.all()) view.under_way += request.got;
     view.last_chunk = shares_.empty() ? Instant::never() : stored_at_;
     view.bytes_per_second = rate_.per_second(now);
+    view.just_begun = rate_.just_begun();
     view.landed = requests_.landed_count();
     view.asked = requests_.all().size() - view.landed;
     view.without_source = now > alive_at_ && !has_source(now) ? now - alive_at_ : Duration{};

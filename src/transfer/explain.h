@@ -66,7 +66,8 @@ struct DownloadView {
     bool opened = false;       // the partial file is there
     Instant since;
     Instant last_chunk = Instant::never();  // never(): none was stored in this run
-    double bytes_per_second = 0;            // of the last seconds
+    double bytes_per_second = 0;            // of the last seconds; 0 when it stands still
+    bool just_begun = false;                // too little has come for that to say anything
     std::size_t asked = 0;                  // chunks outstanding at peers
     std::size_t landed = 0;                 // chunks whose bytes are all here, and that wait for the disk
     Duration without_source{};              // no progress and no usable source for so long
@@ -86,17 +87,20 @@ struct Quarantine {
 };
 inline constexpr std::size_t kWhyMax = 128;
 
-/// Bytes a second over about the last two seconds, or since the first byte when that is less: a sum that decays. A
-/// value inside the core.
+/// Bytes a second over about the last two seconds, or the last four chunks when those took longer: sums that decay.
+/// Bytes count when their chunk ends, so it holds from one chunk to the next. A value inside the core.
 class Rate {
   public:
     void add(Instant now, std::uint64_t bytes);
+    /// 0 when nothing has come for several times as long as is usual.
     [[nodiscard]] double per_second(Instant now) const;
+    /// One chunk has come at most, or a few at once.
+    [[nodiscard]] bool just_begun() const;
 
   private:
-    [[nodiscard]] double left(Instant now) const;
-    double sum_ = 0;
-    Instant first_{};
+    double bytes_ = 0;
+    double chunks_ = 0;
+    double seconds_ = 0;
     Instant at_{};
 };
 

@@ -445,6 +445,7 @@ TEST_CASE("a download tells whom it asked, what they said, how fast it is, and w
     view = *rig.core.explain(rig.now, rig.digest);
     CHECK(view.have == 1);
     CHECK(view.bytes_per_second > kChunkSizeMin);
+    CHECK(view.just_begun);
     CHECK(view.last_chunk == rig.now);
     rig.core.on_message(rig.now, node(2), wire::NotHere{0, rig.digest, true}, rig.out);
     rig.now = rig.now + 600ms;
@@ -502,6 +503,21 @@ TEST_CASE("a rate is that of the last seconds, and of the first moment as well")
     for (int i = 0; i < 60; ++i) rate.add(now = now + 100ms, 2000);
     CHECK(rate.per_second(now) == doctest::Approx(20'000).epsilon(0.1));
     CHECK(rate.per_second(now + 10s) < 200);
+}
+
+TEST_CASE("a rate holds from one slow chunk to the next, and there is none when they stop") {
+    // After 20 s without a chunk it was "450 B/s, about 1275 d to go".
+    Rate rate;
+    Instant now{5'000'000'000};
+    rate.add(now, 4'000'000);
+    CHECK(rate.just_begun());
+    for (int i = 0; i < 8; ++i) {
+        rate.add(now = now + 4s, 4'000'000);
+        CHECK_FALSE(rate.just_begun());
+        CHECK(rate.per_second(now) == doctest::Approx(1e6));
+        CHECK(rate.per_second(now + 4s) == doctest::Approx(1e6));
+    }
+    CHECK(rate.per_second(now + 20s) == 0);
 }
 
 TEST_CASE("eight that know the beginning of a chain are not asked for it again and again") {

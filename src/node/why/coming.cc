@@ -61,6 +61,7 @@ std::string late_chunk(const BlobFacts& blob) {
 
 void why_how_far(const BlobFacts& blob, Causes& causes) {
     const transfer::DownloadView& pull = *blob.download;
+    const auto rate = pull.just_begun ? 0 : static_cast<std::uint64_t>(pull.bytes_per_second);
     std::string text = "It is on its way here, for " + span_in_words(blob.now - pull.since) + " now: ";
     if (!pull.size) {
         text += "its size is not known yet.";
@@ -70,8 +71,7 @@ void why_how_far(const BlobFacts& blob, Causes& causes) {
         text += std::to_string(pull.have) + " of " + count_of(pull.chunks, "chunk") + " (" +
                 std::to_string(pull.chunks == 0 ? 100 : pull.have * 100 / pull.chunks) + " % of " +
                 human_bytes(*pull.size) + ")";
-        if (pull.bytes_per_second >= 1) {
-            const auto rate = static_cast<std::uint64_t>(pull.bytes_per_second);
+        if (rate > 0) {
             text += ", " + human_bytes(rate) + "/s, about " + span_in_words(std::chrono::seconds(left / rate)) +
                     " to go";
         } else if (pull.last_chunk != Instant::never()) {
@@ -88,7 +88,7 @@ void why_how_far(const BlobFacts& blob, Causes& causes) {
     }
     told.with("have", pull.have)
         .with("chunks", pull.chunks)
-        .with("bytes_per_second", static_cast<std::uint64_t>(pull.bytes_per_second))
+        .with("bytes_per_second", rate)
         .with("since_s", static_cast<std::uint64_t>((blob.now - pull.since) / 1s))
         .with("outstanding", static_cast<std::uint64_t>(pull.asked))
         .with("sources", sources.ids);

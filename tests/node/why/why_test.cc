@@ -247,6 +247,21 @@ TEST_CASE("a refusal of minutes ago is not told as the present") {
     CHECK(causes.all().at(1).text.starts_with("node3 answered busy"));
 }
 
+TEST_CASE("no time left is made of one chunk") {
+    // Its bytes count at once, as if they had taken no time.
+    auto blob = facts();
+    blob.download = transfer::DownloadView{};
+    blob.download->size = 4 * kChunkSizeMin;
+    blob.download->chunks = 4;
+    blob.download->have = 1;
+    blob.download->last_chunk = blob.now - 1s;
+    blob.download->bytes_per_second = 20 * kChunkSizeMin;
+    blob.download->just_begun = true;
+    Causes causes;
+    why_blob({}, blob, causes);
+    CHECK(causes.all().at(0).text.ends_with("(25 % of 512 KiB), the last one came 1 s ago."));
+}
+
 TEST_CASE("a slow peer is told with its milliseconds") {
     // "takes less than 1 s for a chunk" read like praise.
     auto blob = facts();
