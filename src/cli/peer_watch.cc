@@ -9,6 +9,9 @@
 namespace fastreg::cli {
 namespace {
 
+/// Bytes count when a chunk ends, and a large one takes several frames.
+constexpr std::size_t kRateFrames = 5;
+
 using PeerRank = std::tuple<bool, bool, std::uint64_t, bool>;
 
 PeerRank rank_of(const Json& peer) {
@@ -33,18 +36,20 @@ Json highest_ranked(const Json& peers, std::size_t rows) {
 }  // namespace
 
 Json PeerWatch::frame(Instant now, const Json& peers, std::size_t rows) {
-    const double seconds = seconds_of(std::max<Duration>(now - std::exchange(at_, now), 1ms));
-    const auto rate = [seconds](std::uint64_t from, std::uint64_t to) {
-        return static_cast<std::uint64_t>(static_cast<double>(to - std::min(from, to)) / seconds);
-    };
-    const auto before = std::exchange(before_, {});
+    auto before = std::exchange(before_, {});
     Json rated = Json::array();
     for (Json peer : peers) {
         if (!peer.is_object()) continue;
         const std::string id = text_at(peer, {"node_id"});
-        const Totals is{number_at(peer, {"bytes_in"}), number_at(peer, {"bytes_out"})};
-        const Totals was = before.contains(id) ? before.at(id) : is;
-        before_[id] = is;
+        const Totals is{now, number_at(peer, {"bytes_in"}), number_at(peer, {"bytes_out"})};
+        std::deque<Totals>& frames = before_[id] = std::exchange(before[id], {});
+        frames.push_back(is);
+        const Totals was = frames.front();
+        if (frames.size() > kRateFrames) frames.pop_front();
+        const double seconds = seconds_of(std::max<Duration>(now - was.at, 1ms));
+        const auto rate = [seconds](std::uint64_t from, std::uint64_t to) {
+            return static_cast<std::uint64_t>(static_cast<double>(to - std::min(from, to)) / seconds);
+        };
         peer["rate_in"] = rate(was.in, is.in);
         peer["rate_out"] = rate(was.out, is.out);
         rated.push_back(std::move(peer));

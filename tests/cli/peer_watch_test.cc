@@ -47,6 +47,19 @@ TEST_CASE("a watch keeps one that was blamed in sight, though nothing comes from
     CHECK(text_at(PeerWatch().frame(Instant{} + 1s, peers, 2).back(), {"node_id"}) == "70");
 }
 
+TEST_CASE("a steady peer with large chunks has a rate in every frame") {
+    // With a chunk every other second it was nothing and twice too much in turn.
+    PeerWatch watch;
+    const auto rate = [&](unsigned second, unsigned chunks) {
+        const Json peers = Json::array({{{"node_id", "a"}, {"bytes_in", chunks * 4000}}});
+        return number_at(watch.frame(Instant{} + std::chrono::seconds(second), peers, 1).front(), {"rate_in"});
+    };
+    for (unsigned second = 0; second < 5; ++second) rate(second, second / 2);
+    for (unsigned second = 5; second <= 10; ++second) CHECK(rate(second, second / 2) == (second % 2 ? 1600 : 2400));
+    for (unsigned second = 11; second < 15; ++second) CHECK(rate(second, 5) > 0);
+    CHECK(rate(15, 5) == 0);
+}
+
 TEST_CASE("peers --watch does not scroll its head off a terminal, and a pipe gets every member") {
     const FakeNode fake(Script{{"GET /v1/peers", {json_reply(200, hundred_peers().dump())}}});
     const std::vector<std::string> words{"peers", "--watch", "--times", "1", "--data-dir", fake.data_dir()};
