@@ -1,6 +1,7 @@
 // What a node tells of its blobs, and does with them by hand: a list, one of them, pins, a verification of all.
 #include <algorithm>
 #include <charconv>
+#include <functional>
 #include <tuple>
 
 #include "base/log.h"
@@ -24,7 +25,10 @@ Json sources_of(Core& core, const Digest& digest, const std::optional<store::Blo
     if (live) shares = &live->sources;
     Json sources = Json::array();
     if (shares != nullptr) {
-        for (const auto& share : *shares) {
+        // A watch has room for the first few.
+        std::vector<transfer::SourceShare> largest_first = *shares;
+        std::ranges::stable_sort(largest_first, std::greater<>(), &transfer::SourceShare::bytes);
+        for (const auto& share : largest_first) {
             const Member* member = core.gossip().find(share.node);
             // A node's own share is what it fetched from a registry.
             const bool upstream = share.node == core.gossip().self().id;
@@ -42,6 +46,15 @@ Json sources_of(Core& core, const Digest& digest, const std::optional<store::Blo
                            {"bytes", info->size}});
     }
     return sources;
+}
+
+/// Those that have told this node of chunks: of a large swarm the directory's sample has few of them.
+void add_neighbours(const transfer::BlobStatus& live, std::vector<directory::Holder>& holders) {
+    for (const auto& [node, chunks] : live.neighbours) {
+        if (chunks == 0 || std::ranges::count(holders, node, &directory::Holder::node) > 0) continue;
+        const bool all = live.size && chunks == ChunkGrid(*live.size).count();
+        holders.push_back({node, all ? directory::HolderKind::cache : directory::HolderKind::partial});
+    }
 }
 
 }  // namespace
@@ -120,9 +133,12 @@ void Admin::blob(const Digest& digest, OnAdminAnswer answer) {
             const Member* member = core_.gossip().find(id);
             return member != nullptr ? member->name : std::string();
         };
-        // The directory shuffles them, and a watch would. Those that are still at it come first.
+        const bool sampled = holders.size() >= wire::kHoldersPerReplyMax;
+        if (live) add_neighbours(*live, holders);
+        // The directory shuffles them, and a watch would. Neighbours come first, then those that are still at it.
         std::ranges::sort(holders, {}, [&](const directory::Holder& holder) {
-            return std::tuple(holder.kind != directory::HolderKind::partial, named(holder.node), holder.node);
+            const bool stranger = !live || !live->neighbours.contains(holder.node);
+            return std::tuple(stranger, holder.kind != directory::HolderKind::partial, named(holder.node), holder.node);
         });
         Json who = Json::array();
         const NodeId self = core_.store().identity().node;
@@ -159,7 +175,7 @@ void Admin::blob(const Digest& digest, OnAdminAnswer answer) {
                    {"pinned", info && info->pinned},
                    {"pinned_as", pins_.names_of(digest)},
                    {"holders", std::move(who)},
-                   {"holders_sampled", holders.size() >= wire::kHoldersPerReplyMax},
+                   {"holders_sampled", sampled},
                    {"holders_unknown", found ? Json() : Json(describe(found.error()))},
                    {"sources", sources_of(core_, digest, info, live)}}));
     });

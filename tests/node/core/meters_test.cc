@@ -231,7 +231,7 @@ struct PlayedPage : Metered {
         map.complete = true;
         core.on_transfer(peer(n), map);
     }
-    store::TestBlob blob = store::make_blob(kChunkSizeMin * 2, 1);
+    store::TestBlob blob = store::make_blob(kChunkSizeMin * 16, 1);
     uv::Loop loop;
     LiveNode sockets{loop, 2};
     Counter local, from_peers, upstream;
@@ -261,7 +261,7 @@ TEST_CASE("a proven liar is named for ten minutes after its quarantine") {
     // It is asked no more, so it lies no more: after 30 s of a long fan-out nothing told who it was.
     PlayedPage page;
     page.source(1);
-    page.core.on_transfer(peer(1), wire::Have{page.blob.digest, {2}});
+    page.core.on_transfer(peer(1), wire::Have{page.blob.digest, {16}});
     const std::string gauge = "\nfastreg_peer_quarantined_id ";
     const std::string id = std::to_string(std::stoull(peer(1).brief(), nullptr, 16));
     page.net.time = page.net.time + 10min;
@@ -271,6 +271,29 @@ TEST_CASE("a proven liar is named for ten minutes after its quarantine") {
     page.net.time = page.net.time + 1min;
     CHECK(page.get("/metrics").find(gauge + "0\n") != std::string::npos);
     CHECK(page.get("/v1/peers").find(R"("blamed":true)") == std::string::npos);
+}
+
+TEST_CASE("a blob on its way lists its neighbours as holders, and who sent most first") {
+    // A watch shows the first few rows: those of the lowest ids, and of nodes that this one had never talked to.
+    PlayedPage page;
+    page.source(1);
+    page.source(2);
+    const ByteView links = page.blob.chain.bytes();
+    for (const unsigned n : {1U, 2U}) {
+        page.core.on_transfer(peer(n), wire::ChainPage{page.blob.digest, page.blob.data.size(), 0,
+                                                       Bytes(links.begin(), links.end())});
+    }
+    std::map<NodeId, int> to_send{{peer(1), 1}, {peer(2), 2}};
+    for (std::size_t i = 0; i < page.net.fetches.size(); ++i) {
+        if (to_send[page.net.fetches[i].from]-- > 0) page.arrive(Fetch(page.net.fetches[i]), page.blob);
+    }
+    const std::string told = page.get("/v1/blobs/" + page.blob.digest.str());
+    CAPTURE(told);
+    const std::size_t sources = told.find(R"("sources")");
+    REQUIRE(told.find("peer1", sources) != std::string::npos);
+    CHECK(told.find("peer2", sources) < told.find("peer1", sources));
+    CHECK(told.find("peer1") < sources);  // the directory knows of neither
+    CHECK(told.find("peer2") < sources);
 }
 
 TEST_CASE("a chunk that is called off is not counted as asked for again") {
