@@ -152,14 +152,16 @@ std::vector<Cell> row_of_peer(const Json& peer) {
             {since ? human_span(number_at(peer, {"state_since_s"})) : "-"}};
 }
 
-std::vector<Column> columns_of_peers() {
-    return {{"NAME", false, 8, 0},     {"ID", false, 0, 4},  {"STATE", false, 0, 0}, {"ZONE", false, 4, 5},
-            {"ADDRESS", false, 12, 3}, {"RTT", true, 0, 6},  {"VIA", false, 0, 7},   {"FROM IT", true, 0, 1},
-            {"TO IT", true, 0, 2},     {"SINCE", true, 0, 8}};
+/// A row must say who it is: names often differ at their ends only, and logs and metrics know the id.
+std::vector<Column> columns_of_peers(const Console& console) {
+    const auto name = static_cast<std::size_t>(std::max(console.width / 3, 8));
+    return {{"NAME", false, name, 0},  {"ID", false, 0, 1},  {"STATE", false, 0, 0}, {"ZONE", false, 4, 6},
+            {"ADDRESS", false, 12, 5}, {"RTT", true, 0, 7},  {"VIA", false, 0, 8},   {"FROM IT", true, 0, 3},
+            {"TO IT", true, 0, 4},     {"SINCE", true, 0, 9}};
 }
 
 void print_peers(const Json& peers, const Console& console) {
-    Table table(columns_of_peers());
+    Table table(columns_of_peers(console));
     for (const Json& peer : peers) table.add(row_of_peer(peer));
     table.print(console);
 }
@@ -168,8 +170,8 @@ void print_watched_peers(PeerWatch& watch, const Json& peers, const Console& con
     constexpr int kOtherLines = 3;  // the head, "and N more", the cursor
     const auto room = static_cast<std::size_t>(std::max(console.height - kOtherLines, 1));
     const Json shown = watch.frame(monotonic_now(), peers, console.terminal ? room : peers.size());
-    std::vector<Column> columns = columns_of_peers();
-    for (const char* title : {"IN/S", "OUT/S"}) columns.push_back({title, true, 0, 1});
+    std::vector<Column> columns = columns_of_peers(console);
+    for (const char* title : {"IN/S", "OUT/S"}) columns.push_back({title, true, 0, 2});
     Table table(std::move(columns));
     for (const Json& peer : shown) {
         std::vector<Cell> row = row_of_peer(peer);

@@ -94,6 +94,22 @@ TEST_CASE("peers says who is asked in vain") {
     }
 }
 
+TEST_CASE("on 80 columns a row of peers still says who it is") {
+    // The one in quarantine was "gpu-work…" like all others, and in a watch had no id.
+    json peers = json::parse(kPeers);
+    peers[1].update({{"name", "gpu-worker-eu-west-0417"}, {"quarantined", true}, {"bytes_out", 123456789}});
+    const FakeNode fake(Script{{"GET /v1/peers", {json_reply(200, peers.dump())}}});
+    const std::string who = "gpu-worker-eu-west-0417  ffeeddcc  suspect, quarantined";
+    const auto says_who = [&](const Ran& ran) {
+        CAPTURE(ran.out);
+        CHECK(ran.says(who));
+    };
+    says_who(run_cli({"peers", "--data-dir", fake.data_dir()}, 80, true));
+    const Ran watched = run_cli({"peers", "--watch", "--times", "1", "--data-dir", fake.data_dir()}, 80, true);
+    says_who(watched);
+    CHECK(watched.says("IN/S  OUT/S"));
+}
+
 TEST_CASE("what a narrow terminal shows is no wider than it is") {
     // Half a screen beside an editor; lines that wrap make a table unreadable.
     const std::string page = R"({"blobs":[{"digest":")" + kDigest +
