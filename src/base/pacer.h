@@ -30,6 +30,8 @@ class Pacer {
     [[nodiscard]] bool allows(Instant now) const { return !limited() || now >= Instant{paid_until_}; }
     void pay(Instant now, std::uint64_t bytes);
 
+    /// Something is owed, or was until so short a time ago that who waits for that has yet to wake.
+    [[nodiscard]] bool is_used_up(Instant now) const { return limited() && now < ready() + 20ms; }
     /// When asking again makes sense.
     [[nodiscard]] Instant ready() const;
 

@@ -291,8 +291,12 @@ Instant Transfer::next_deadline() const {
 
 void Transfer::on_outside_turn(LimitShare::Tag& tag, std::uint64_t bytes) { impl_->limit_share.on_asked(tag, bytes); }
 
-void Transfer::ask_ahead_of(Instant now, LimitShare::Tag tag, Outbox& out) {
-    if (impl_->held_back && impl_->context.options.receiving->allows(now)) impl_->fill(now, out, tag);
+void Transfer::set_outside_line(std::function<LimitShare::Tag(Instant)> first) {
+    impl_->first_outside = std::move(first);
+}
+
+void Transfer::ask_held_back(Instant now, Outbox& out) {
+    if (impl_->held_back && impl_->context.options.receiving->allows(now)) impl_->fill(now, out);
 }
 
 bool Transfer::downloading(const Digest& digest) const { return impl_->find(digest) != nullptr; }

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -145,8 +146,11 @@ class Transfer {
     void on_upstream_asked(Instant now, const Digest& digest);
     /// A fetch from a registry, whose tag that is, takes so many bytes of a limit.
     void on_outside_turn(LimitShare::Tag& tag, std::uint64_t bytes);
-    /// One wants its next turn: downloads that wait for `download-limit`, and are ahead of it in the line, go first.
-    void ask_ahead_of(Instant now, LimitShare::Tag tag, Outbox& out);
+    /// Gives the lowest tag of those that wait for `download-limit` and could go on at that time: no download that is
+    /// behind it asks for a chunk. It must not call this object. Null: there are none.
+    void set_outside_line(std::function<LimitShare::Tag(Instant)> first);
+    /// Downloads that wait for that limit ask now, if it is their turn.
+    void ask_held_back(Instant now, Outbox& out);
     void cancel(Instant now, const Digest& digest, Outbox& out);
 
     // Readers: chunks from `offset` on are wanted in order, up to `end` (exclusive).

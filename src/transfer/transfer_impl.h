@@ -24,6 +24,7 @@ struct Transfer::Impl {
     std::map<Digest, std::unique_ptr<Download>> downloads;
     BlobTurns turns;
     LimitShare limit_share;
+    std::function<LimitShare::Tag(Instant)> first_outside;
     bool held_back = false;  // a download has something to ask for, and the limit of this node lets it not
     Instant ran{};
 
@@ -40,10 +41,9 @@ struct Transfer::Impl {
     /// Something changed that may let any download ask for more.
     void wake_all();
     /// Shares the free places of the pipeline among the downloads.
-    void fill(Instant now, Outbox& out, LimitShare::Tag ahead_of = LimitShare::kLast);
+    void fill(Instant now, Outbox& out);
     /// The same where the limit of this node is what they share.
-    void fill_paced(Instant now, std::vector<Download*>& waiting, std::size_t crowded, LimitShare::Tag ahead_of,
-                    Outbox& out);
+    void fill_paced(Instant now, std::vector<Download*>& waiting, std::size_t crowded, Outbox& out);
     /// Takes away what ended; a blob that came whole is served from now on.
     void reap(Instant now, Outbox& out);
     /// Tells the download's neighbours that the blob is whole here.

@@ -53,7 +53,7 @@ void Transfer::Impl::wake_all() {
     for (auto& [digest, download] : downloads) download->idle = false;
 }
 
-void Transfer::Impl::fill(Instant now, Outbox& out, LimitShare::Tag ahead_of) {
+void Transfer::Impl::fill(Instant now, Outbox& out) {
     held_back = false;
     std::vector<Download*> waiting;
     std::size_t crowded = 0;
@@ -63,7 +63,7 @@ void Transfer::Impl::fill(Instant now, Outbox& out, LimitShare::Tag ahead_of) {
     }
     if (waiting.empty()) return;
     const auto& pacer = context.options.receiving;
-    if (pacer && pacer->limited()) return fill_paced(now, waiting, crowded, ahead_of, out);
+    if (pacer && pacer->limited()) return fill_paced(now, waiting, crowded, out);
     turns.line_up(waiting, &Download::counted);
     for (bool sent = true; sent;) {
         sent = false;
@@ -73,13 +73,14 @@ void Transfer::Impl::fill(Instant now, Outbox& out, LimitShare::Tag ahead_of) {
     }
 }
 
-void Transfer::Impl::fill_paced(Instant now, std::vector<Download*>& waiting, std::size_t crowded,
-                                LimitShare::Tag ahead_of, Outbox& out) {
+void Transfer::Impl::fill_paced(Instant now, std::vector<Download*>& waiting, std::size_t crowded, Outbox& out) {
+    const Pacer& limit = *context.options.receiving;
     for (;;) {
         std::erase_if(waiting, [&](const Download* one) { return one->idle || !one->has_room(now, crowded); });
         if (waiting.empty()) return;
         Download& next = **std::ranges::min_element(waiting, {}, &Download::limit_tag);
-        held_back = !context.options.receiving->allows(now) || next.limit_tag >= ahead_of;
+        held_back = !limit.allows(now) ||
+                    (first_outside && first_outside(std::max(now, limit.ready())) <= next.limit_tag);
         if (held_back) return;
         if (ask_or_idle(now, next, out)) limit_share.on_asked(next.limit_tag, ChunkGrid(*next.size()).chunk_size());
     }

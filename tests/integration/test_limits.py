@@ -211,6 +211,30 @@ def test_small_layers_keep_a_low_limit_too():
                 upstream.close()
 
 
+def test_a_registry_gets_its_limit_beside_large_chunks_of_a_lively_swarm():
+    """Each such chunk took `download-limit` for long, and any message let one more in: it got a quarter."""
+    with Mesh(0) as mesh:
+        upstream = Upstream(mesh)
+        try:
+            config = os.path.join(mesh.root, "fastreg.toml")
+            with open(config, "w") as f:
+                f.write(f'upstream-url = "{upstream.url}"\n[[upstream]]\nurl = "{upstream.url}"\nlimit = "1MiB"\n')
+            mesh.add("--replicas", "1")
+            mesh.add("--replicas", "1", "--download-limit", "2560KiB", "--config", config)
+            for _ in range(2):
+                mesh.add("--replicas", "1", "--download-limit", "8MiB")
+            mesh.settle()
+            mesh[1].push_manifest("team/app", "v1", [os.urandom(MIB) * 257])  # chunks of 512 KiB
+            upstream.push_manifest("library/app", "v1", [layer := os.urandom(4 * MIB)])
+            equal(mesh[2].get("/v2/library/app/manifests/v1").status, 200, "the manifest")
+            mesh[1].cli("pull", "team/app:v1", "--nodes", "all", "--no-wait")
+            until(lambda: mesh[2].status()["bytes"]["in"]["peer"]["tcp"] > MIB, "chunks of members come")
+            took, _ = seconds_of_pull(mesh[2], f"/v2/library/app/blobs/{digest_of(layer)}")
+            check(0.95 * 4 <= took <= 4 * (1 + 0.5 * PATIENCE), f"4 MiB in {took:.1f} s")
+        finally:
+            upstream.close()
+
+
 def test_ranges_at_a_node_that_does_not_fetch_keep_the_limit_of_their_registry():
     """Under a `mesh-limit` they came at any speed. Under a `limit` the second one waited for all in front of it."""
     for key in ("mesh-limit", "limit"):

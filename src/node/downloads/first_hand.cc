@@ -35,8 +35,10 @@ std::uint64_t repository_of(const Origin::Place& place) {
 
 }  // namespace
 
-FirstHand::FirstHand(Parts& parts, Events events) : parts_(parts), events_(std::move(events)), rates_(parts) {}
-FirstHand::~FirstHand() = default;
+FirstHand::FirstHand(Parts& parts, Events events) : parts_(parts), events_(std::move(events)), rates_(parts) {
+    parts_.transfer.set_outside_line([this](Instant at) { return first_in_line(at); });
+}
+FirstHand::~FirstHand() { parts_.transfer.set_outside_line(nullptr); }
 
 void FirstHand::found_at(const Digest& digest, Origin::Place place) {
     places_->put(digest, std::move(place));
@@ -454,6 +456,14 @@ OutsideFetch* FirstHand::fetch_of(const Turn& turn) const {
     return turn.second != 0 || at == pulls_.end() ? nullptr : at->second.get();
 }
 
+transfer::LimitShare::Tag FirstHand::first_in_line(Instant at) const {
+    auto first = transfer::LimitShare::kLast;
+    each_fetch([&](const OutsideFetch& one) {
+        if (one.waits_for_its_turn() && one.turn() <= at) first = std::min(first, one.limit_tag());
+    });
+    return first;
+}
+
 void FirstHand::give_turns() {
     std::vector<Turn> waiting;
     for (const auto& [digest, pull] : pulls_) {
@@ -466,7 +476,7 @@ void FirstHand::give_turns() {
     for (const Turn& turn : waiting) {
         OutsideFetch* const one = fetch_of(turn);
         if (one == nullptr) continue;
-        parts_.transfer.ask_ahead_of(parts_.now(), one->limit_tag(), parts_.transfer_out);
+        parts_.transfer.ask_held_back(parts_.now(), parts_.transfer_out);  // for those that are ahead of it
         one->go_on();
     }
 }

@@ -141,6 +141,8 @@ class FirstHand {
     [[nodiscard]] const Outage* outage_of(const NodeId& node);
     [[nodiscard]] bool unreachable(const NodeId& node);
     /// Each that a limit holds back may go on, in the order of these.
+    /// Of the fetches that wait for a limit, and could go on at that time.
+    [[nodiscard]] transfer::LimitShare::Tag first_in_line(Instant at) const;
     void give_turns();
     [[nodiscard]] OutsideFetch* fetch_of(const Turn& turn) const;
 

@@ -20,6 +20,7 @@ constexpr std::size_t kPage = 4096;
 /// Where a limit holds all back, each takes a turn's bytes at a time. By one of them a pull may be ahead of its limit.
 constexpr std::uint64_t kTurnsASecond = 50;
 constexpr std::uint64_t kTurnBytesMin = 16U << 10U;  // libcurl gives so many at once
+constexpr double kMadeUpMax = 1U << 20U;
 constexpr std::uint64_t kWorthWaiting = 512U << 10U;  // within the patience of a client
 constexpr Duration kTrickleMost = 120s;
 
@@ -84,8 +85,24 @@ void OutsideFetch::begin_turn() {
         if (pacer.limited()) rate = std::min(rate.value_or(pacer.rate()), pacer.rate());
     });
     if (!rate) return;
-    turn_left_ = std::max(*rate / kTurnsASecond, kTurnBytesMin);
-    pay(turn_left_);
+    make_up_for_wait();
+    const std::uint64_t bytes = std::max(*rate / kTurnsASecond, kTurnBytesMin);
+    pay(bytes);
+    turn_left_ += bytes;
+}
+
+/// While a member's chunk takes `download-limit`, the lower limit of the registry goes unused, and saves nothing up.
+void OutsideFetch::make_up_for_wait() {
+    Pacer* const all = parts_.options.transfer_options.receiving.get();
+    Pacer* const own = place_.origin->pacer();
+    if (all == nullptr || own == nullptr || !own->limited() || own->rate() >= all->rate()) return;
+    const Instant since = std::max(paused_at_, own->ready());
+    if (since >= parts_.now()) return;
+    const double unused = static_cast<double>(own->rate()) * seconds_of(parts_.now() - since);
+    turn_left_ = static_cast<std::uint64_t>(std::min(unused, kMadeUpMax));
+    own->pay(since, turn_left_);
+    all->pay(parts_.now(), turn_left_);
+    parts_.transfer.on_outside_turn(tag_, turn_left_);
 }
 
 void OutsideFetch::end_turn() {
@@ -139,6 +156,7 @@ bool OutsideFetch::on_kept(ByteView bytes) {
     const bool was_paused = std::exchange(paused_, false);  // until go_on(): another connection brought this
     store_next();
     if (!life.expired()) paused_ = was_paused || full() || held_back();
+    if (!life.expired() && !was_paused) paused_at_ = parts_.now();
     parts_.drain();  // and says when to look again
     return life.expired() || !paused_;
 }

@@ -95,6 +95,7 @@ class OutsideFetch : public Origin::Receiver {
     }
     void pay(std::uint64_t bytes);
     void begin_turn();
+    void make_up_for_wait();
     /// The limits get back what was not used of it.
     void end_turn();
     /// So many bytes have come.
@@ -122,6 +123,7 @@ class OutsideFetch : public Origin::Receiver {
     Block filling_;
     std::deque<Piece> ready_;
     bool paused_ = false;
+    Instant paused_at_{};
     std::uint64_t turn_left_ = 0;  // bytes that are paid for, and may come now whatever the limit
     transfer::LimitShare::Tag tag_ = 0;
     // What is being stored.

@@ -73,7 +73,7 @@ void Downloads::on_deadline(Instant now) {
         const auto download = downloads_.find(stream.digest);
         const Instant moved = download == downloads_.end() ? Instant{} : download->second.moved;
         const Pacer* const limit = parts_.options.transfer_options.receiving.get();
-        const bool held_back = limit != nullptr && !limit->allows(now);
+        const bool held_back = limit != nullptr && limit->is_used_up(now);
         const Instant since = std::max(stream.since, first_hand_.queued_until(stream.digest));
         const Instant sibling = std::min(first_hand_.sibling_came(stream.digest), since + kBehindSiblingsMost);
         const Instant gave = held_back ? now : std::max({moved, sibling, first_hand_.gave(stream.digest, id)});

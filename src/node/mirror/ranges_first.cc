@@ -45,7 +45,7 @@ void RangesFirst::ask(const Shared& wish) {
         const auto is_whole = [](const auto& holder) { return holder.kind != directory::HolderKind::partial; };
         if (std::ranges::any_of(holders, is_whole)) return leave("a member has it");
         const Pacer* const own = wish->place.origin->usable_pacer();
-        const bool used_up = own != nullptr && !own->allows(core_.now());
+        const bool used_up = own != nullptr && core_.now() < own->ready();
         // By whole blobs, for which other nodes wait: a reader of ranges could take all of it from them.
         if (used_up && core_.now() >= paid_until_[own]) return leave("the limit of this registry is used up");
         const Pacer* const all = pacer_of(core_);
