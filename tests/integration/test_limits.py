@@ -147,28 +147,35 @@ def test_a_node_takes_no_more_than_it_may():
 
 def test_a_blob_from_a_node_and_one_from_a_registry_get_the_same_part_of_a_limit():
     """They took turns, of 128 KiB and of 1 MiB: beside a large layer from outside, a small one took 45 s for 8."""
-    with Mesh(0) as mesh:
-        upstream = Upstream(mesh)
-        try:
-            mesh.add("--replicas", "1")
-            mesh.add("--replicas", "1", "--download-limit", "4MiB", "--upstream-url", upstream.url)
-            mesh.settle()
-            layer, other = os.urandom(8 * MIB), os.urandom(8 * MIB)
-            mesh[1].push_blob("team/app", layer)
-            upstream.push_manifest("library/app", "v1", [other])
-            equal(mesh[2].get("/v2/library/app/manifests/v1").status, 200, "the manifest")
-            last, first = together((mesh[2], layer, f"/v2/team/app/blobs/{digest_of(layer)}"),
-                                   (mesh[2], other, f"/v2/library/app/blobs/{digest_of(other)}"))
-            check(first > 0.75 * last, f"neither waits for the other: {first:.1f} and {last:.1f} s")
-        finally:
-            upstream.close()
+    for limit in ("1GiB", "3584KiB"):  # of the registry; the second is lower than the node's, and more than its part
+        with Mesh(0) as mesh:
+            upstream = Upstream(mesh)
+            try:
+                config = limited(mesh, upstream, "limit", limit)
+                mesh.add("--replicas", "1")
+                mesh.add("--replicas", "1", "--download-limit", "4MiB", "--config", config)
+                mesh.settle()
+                layer, other = os.urandom(8 * MIB), os.urandom(8 * MIB)
+                mesh[1].push_blob("team/app", layer)
+                upstream.push_manifest("library/app", "v1", [other])
+                equal(mesh[2].get("/v2/library/app/manifests/v1").status, 200, "the manifest")
+                last, first = together((mesh[2], layer, f"/v2/team/app/blobs/{digest_of(layer)}"),
+                                       (mesh[2], other, f"/v2/library/app/blobs/{digest_of(other)}"))
+                check(first > 0.75 * last, f"limit {limit}: neither waits for the other: {first:.1f} and {last:.1f} s")
+            finally:
+                upstream.close()
 
 
-def add_limited(mesh, count, upstream, key, rate="16MiB"):
-    """Nodes that mirror this registry, with that rate as that key of its table."""
+def limited(mesh, upstream, key, rate):
+    """The configuration of a node that mirrors this registry, with that rate as that key of its table."""
     config = os.path.join(mesh.root, "fastreg.toml")
     with open(config, "w") as f:
         f.write(f'upstream-url = "{upstream.url}"\n[[upstream]]\nurl = "{upstream.url}"\n{key} = "{rate}"\n')
+    return config
+
+
+def add_limited(mesh, count, upstream, key, rate="16MiB"):
+    config = limited(mesh, upstream, key, rate)
     for _ in range(count):
         mesh.add("--config", config)
     mesh.settle()
@@ -216,9 +223,7 @@ def test_a_registry_gets_its_limit_beside_large_chunks_of_a_lively_swarm():
     with Mesh(0) as mesh:
         upstream = Upstream(mesh)
         try:
-            config = os.path.join(mesh.root, "fastreg.toml")
-            with open(config, "w") as f:
-                f.write(f'upstream-url = "{upstream.url}"\n[[upstream]]\nurl = "{upstream.url}"\nlimit = "1MiB"\n')
+            config = limited(mesh, upstream, "limit", "1MiB")
             mesh.add("--replicas", "1")
             mesh.add("--replicas", "1", "--download-limit", "2560KiB", "--config", config)
             for _ in range(2):

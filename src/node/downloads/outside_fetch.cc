@@ -75,7 +75,6 @@ void OutsideFetch::end_trickle() {
 
 void OutsideFetch::pay(std::uint64_t bytes) {
     each_pacer([&](Pacer& pacer) { pacer.pay(parts_.now(), bytes); });
-    parts_.transfer.on_outside_turn(tag_, bytes);
 }
 
 /// Paid for at once, as a chunk is: all that wait would else begin before the first bytes have come.
@@ -89,6 +88,7 @@ void OutsideFetch::begin_turn() {
     const std::uint64_t bytes = std::max(*rate / kTurnsASecond, kTurnBytesMin);
     pay(bytes);
     turn_left_ += bytes;
+    parts_.transfer.on_outside_turn(tag_, turn_left_);
 }
 
 /// While a member's chunk takes `download-limit`, the lower limit of the registry goes unused, and saves nothing up.
@@ -102,7 +102,6 @@ void OutsideFetch::make_up_for_wait() {
     turn_left_ = static_cast<std::uint64_t>(std::min(unused, kMadeUpMax));
     own->pay(since, turn_left_);
     all->pay(parts_.now(), turn_left_);
-    parts_.transfer.on_outside_turn(tag_, turn_left_);
 }
 
 void OutsideFetch::end_turn() {
@@ -112,8 +111,14 @@ void OutsideFetch::end_turn() {
 
 void OutsideFetch::count(std::uint64_t bytes) {
     if (Meters* meters = parts_.options.meters) meters->upstream_bytes.add(bytes);
-    if (bytes > turn_left_) pay(bytes - turn_left_);
-    turn_left_ -= std::min(turn_left_, bytes);
+    const std::uint64_t unpaid = bytes - std::min(turn_left_, bytes);
+    if (unpaid > 0) pay(unpaid);
+    if (turn_left_ == 0) {
+        parts_.transfer.on_outside_turn(tag_, unpaid);
+    } else {
+        tag_ += unpaid;  // of the same turn: with a second one, those that waited for it would lose their lead
+    }
+    turn_left_ -= bytes - unpaid;
     got_on_ = answered_ = true;
     since_gave_ += bytes;
     if (since_gave_ < kWorthWaiting) return;
@@ -156,7 +161,7 @@ bool OutsideFetch::on_kept(ByteView bytes) {
     const bool was_paused = std::exchange(paused_, false);  // until go_on(): another connection brought this
     store_next();
     if (!life.expired()) paused_ = was_paused || full() || held_back();
-    if (!life.expired() && !was_paused) paused_at_ = parts_.now();
+    if (!life.expired() && !was_paused) paused_at_ = full() ? Instant::never() : parts_.now();
     parts_.drain();  // and says when to look again
     return life.expired() || !paused_;
 }
@@ -177,6 +182,7 @@ void OutsideFetch::go_on() {
     if (!paused_ || !fetch_ || full()) return;
     if (held_back()) {  // its source is there all the same
         parts_.transfer.on_upstream_bytes(parts_.now(), digest_);
+        paused_at_ = std::min(paused_at_, parts_.now());
         return;
     }
     if (turn_left_ == 0) begin_turn();

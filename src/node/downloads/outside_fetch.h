@@ -123,7 +123,7 @@ class OutsideFetch : public Origin::Receiver {
     Block filling_;
     std::deque<Piece> ready_;
     bool paused_ = false;
-    Instant paused_at_{};
+    Instant paused_at_{};          // by a limit alone
     std::uint64_t turn_left_ = 0;  // bytes that are paid for, and may come now whatever the limit
     transfer::LimitShare::Tag tag_ = 0;
     // What is being stored.
