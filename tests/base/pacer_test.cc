@@ -105,3 +105,15 @@ TEST_CASE("threads share one rate") {
     for (const std::uint64_t mine : sent) all += mine;
     CHECK(all <= kRate * 21 / 10);
 }
+
+TEST_CASE("a limit is used up between two turns too, and not for long after the last") {
+    // A client whose patience ended in that moment was told that nobody gives anything.
+    const Instant begin{1'000'000'000};
+    Pacer pacer;
+    CHECK_FALSE(pacer.is_used_up(begin));
+    pacer.set_rate(1'000'000);
+    pacer.pay(begin, 1'050'000);  // 50 ms were saved up
+    REQUIRE(pacer.allows(begin + 1010ms));
+    CHECK(pacer.is_used_up(begin + 1010ms));
+    CHECK_FALSE(pacer.is_used_up(begin + 1100ms));
+}

@@ -72,7 +72,7 @@ void Core::leave() {
 
 void Core::on_deadline() {
     const Instant now = parts_.now();
-    // Before the transfer core, which waits for the same moment of a limit and does not know who else does.
+    // Before the transfer core: that leaves a limit to a fetch whose turn it is, and would have to wake again.
     FirstHand& outside = downloads_.first_hand();
     if (outside.next_deadline() <= now) outside.on_deadline(now);
     if (parts_.gossip.next_deadline() <= now) {

@@ -207,7 +207,7 @@ bool FirstHand::follows_whole(const Digest& digest, const Pull& pull) const {
 /// What its registry said to another node.
 void FirstHand::hear_word(const Digest& digest, Pull& pull, directory::Word word) {
     pull.wake = parts_.now() + std::max<Duration>(word.lives, kWaitForOther);
-    if (pull.fetching() && pull.lets_catch_up()) return lead(digest, pull);  // nobody will
+    if (pull.fetching() && pull.lets_catch_up()) return lead(digest, pull);  // its successor is refused
     if (pull.fetching()) return;
     pull.terms.holds = false;
     if (word.told == wire::Told::missing) {

@@ -20,7 +20,7 @@ constexpr std::size_t kPage = 4096;
 /// Where a limit holds all back, each takes a turn's bytes at a time. By one of them a pull may be ahead of its limit.
 constexpr std::uint64_t kTurnsASecond = 50;
 constexpr std::uint64_t kTurnBytesMin = 16U << 10U;  // libcurl gives so many at once
-constexpr double kMadeUpMax = 1U << 20U;
+constexpr double kMadeUpMax = 1U << 20U;  // bytes, in one turn
 constexpr std::uint64_t kWorthWaiting = 512U << 10U;  // within the patience of a client
 constexpr Duration kTrickleMost = 120s;
 
@@ -109,7 +109,7 @@ void OutsideFetch::end_turn() {
     turn_left_ = 0;
 }
 
-void OutsideFetch::count(std::uint64_t bytes) {
+void OutsideFetch::on_arrived(std::uint64_t bytes) {
     if (Meters* meters = parts_.options.meters) meters->upstream_bytes.add(bytes);
     const std::uint64_t unpaid = bytes - std::min(turn_left_, bytes);
     if (unpaid > 0) pay(unpaid);
@@ -128,12 +128,12 @@ void OutsideFetch::count(std::uint64_t bytes) {
 
 /// The registry is there, and its line is in use, though nothing of it is of use yet.
 bool OutsideFetch::on_skipped(std::uint64_t bytes) {
-    count(bytes);
+    on_arrived(bytes);
     return on_kept({});
 }
 
 bool OutsideFetch::on_bytes(ByteView bytes) {
-    count(bytes.size());
+    on_arrived(bytes.size());
     return on_kept(bytes);
 }
 

@@ -98,8 +98,7 @@ class OutsideFetch : public Origin::Receiver {
     void make_up_for_wait();
     /// The limits get back what was not used of it.
     void end_turn();
-    /// So many bytes have come.
-    void count(std::uint64_t bytes);
+    void on_arrived(std::uint64_t bytes);
     void take_block();
     void store_next();
     void on_stored(store::ChunkOutcome outcome);

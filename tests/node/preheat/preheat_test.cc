@@ -95,6 +95,14 @@ struct Preheating : Puller {
             (void)origin.receiver->on_bytes(ByteView(bytes).subspan(origin.at, 16384));
         }
     }
+    /// This node has the image, and peer 2 has been told.
+    std::uint64_t begin_and_wait_for_other() {
+        const std::uint64_t id = begin();
+        meet(core, 2);
+        pass(500ms);
+        give(bytes.size());
+        return id;
+    }
     /// Peer n says that so many bytes of a GiB have come.
     void other_reports(unsigned n, std::uint64_t id, std::uint64_t came,
                        wire::PullState state = wire::PullState::running) {
@@ -433,10 +441,7 @@ TEST_CASE("a node that was given up for its silence is taken in again") {
 
 TEST_CASE("a node that keeps starting anew and never reports does not keep a pull from ending") {
     Preheating node;
-    const std::uint64_t id = node.begin();
-    meet(node.core, 2);
-    node.pass(500ms);
-    node.give(node.bytes.size());
+    const std::uint64_t id = node.begin_and_wait_for_other();
     for (BootEpoch boot = 2; boot < 80; ++boot) {
         meet(node.core, 2, boot);
         node.pass(1s);
@@ -447,10 +452,7 @@ TEST_CASE("a node that keeps starting anew and never reports does not keep a pul
 TEST_CASE("a stop reaches a node that was given up and pulls on, after the end too") {
     // The command said nothing of it, and sent nothing.
     Preheating node;
-    const std::uint64_t id = node.begin();
-    meet(node.core, 2);
-    node.pass(500ms);
-    node.give(node.bytes.size());
+    const std::uint64_t id = node.begin_and_wait_for_other();
     node.pass(30s);
     REQUIRE(node.preheat.find(id)->ended != Instant::never());
     CHECK(node.preheat.stop(id));
