@@ -84,6 +84,8 @@ TEST_CASE("an owner that takes nothing holds up what is passed on to it, and no 
             proxy_upload(exchange, holder.address, {});
         },
         options);
+    pin_receive_buffers(served.port());
+    pin_receive_buffers(holder.address.port);
     HttpClient passed(served.port());
     REQUIRE(passed.send("PATCH /passed HTTP/1.1\r\nHost: t\r\nContent-Length: 33554432\r\n\r\n"));
     CHECK(passed.send_some(std::string(32U << 20U, 'x'), 500) < 32U << 20U);

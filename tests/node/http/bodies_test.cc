@@ -112,6 +112,7 @@ TEST_CASE("a consumer that pauses stops the client, and nothing is lost") {
         exchange->read_body(sink);
         held.handle()(std::move(exchange));
     });
+    pin_receive_buffers(served.port());
     HttpClient client(served.port());
     const std::string body = pattern(64'000'000);
     REQUIRE(client.send("PUT /x HTTP/1.1\r\nHost: t\r\nContent-Length: 64000000\r\n\r\n"));

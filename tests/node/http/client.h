@@ -10,6 +10,7 @@
 
 #include <chrono>
 #include <condition_variable>
+#include <filesystem>
 #include <functional>
 #include <mutex>
 #include <optional>
@@ -21,6 +22,23 @@
 #include "node/http/server.h"
 
 namespace fastreg::node {
+
+/// Fixes the receive buffers of the connections that this process will accept at `port`. Left to itself the kernel
+/// grows one up to net.ipv4.tcp_rmem, 32 MiB on some machines: a test that waits for a sender to be stopped sees
+/// its whole body vanish.
+inline void pin_receive_buffers(std::uint16_t port) {
+    for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd")) {
+        const int fd = std::stoi(entry.path().filename());
+        sockaddr_in at{};
+        socklen_t size = sizeof at;
+        if (::getsockname(fd, reinterpret_cast<sockaddr*>(&at), &size) != 0) continue;
+        if (at.sin_family != AF_INET || at.sin_port != htons(port)) continue;
+        const int bytes = 128 << 10;
+        REQUIRE(::setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &bytes, sizeof bytes) == 0);
+        return;
+    }
+    FAIL("nothing listens at ", port);
+}
 
 class HttpClient {
   public:
