@@ -2,8 +2,9 @@
 #pragma once
 
 #include <algorithm>
+#include <compare>
 #include <cstddef>
-#include <vector>
+#include <cstdint>
 
 #include "base/instant.h"
 
@@ -18,10 +19,12 @@ class BlobTurns {
         std::size_t wanted = 0;  // of the node, as this blob's pacing has it
         std::size_t most = 0;    // of the node, ever
         bool rests = false;      // see rest()
+        bool owed = false;       // see owed_bytes.h
     };
     /// Beyond what the node wants a blob has two places of its own, so that slower blobs cannot hold it up.
     [[nodiscard]] static bool has_room(const Load& load) {
-        return load.of_node < load.most && (load.of_node < load.wanted || (load.of_blob < kEachBlob && !load.rests));
+        const std::size_t own = load.rests ? 0 : load.owed ? kEachOwed : kEachBlob;
+        return load.of_node < load.most && (load.of_node < load.wanted || load.of_blob < own);
     }
 
     /// A blob is crowded for so long after it was told Busy.
@@ -34,20 +37,23 @@ class BlobTurns {
         return std::min(tau * static_cast<int>(crowded - kWithoutRest), kRestMax);
     }
 
-    /// The one with the least under way goes first, so that a place that comes free changes hands; equal ones by turns.
-    /// `waiting` is not empty.
-    template <class Blob, class UnderWay>
-    void line_up(std::vector<Blob>& waiting, UnderWay under_way) {
-        std::ranges::rotate(waiting, waiting.begin() + static_cast<std::ptrdiff_t>(turn_++ % waiting.size()));
-        std::ranges::stable_sort(waiting, {}, under_way);
-    }
+    /// Of the blobs that wait, the lowest goes first.
+    struct Place {
+        bool not_owed = true;
+        std::size_t under_way = 0;  // so that a place that comes free changes hands
+        std::uint64_t last_turn = 0;
+        auto operator<=>(const Place&) const = default;
+    };
+    /// For a blob that has asked: its `last_turn`.
+    [[nodiscard]] std::uint64_t next_turn() { return ++turn_; }
 
   private:
     static constexpr std::size_t kEachBlob = 2;
+    static constexpr std::size_t kEachOwed = 12;    // all that two senders are asked for
     static constexpr std::size_t kWithoutRest = 4;  // blobs
     static constexpr Duration kRestMax = 6s;        // less than a download waits for a source
 
-    std::size_t turn_ = 0;
+    std::uint64_t turn_ = 0;
 };
 
 }  // namespace fastreg::transfer

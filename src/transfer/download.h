@@ -17,6 +17,7 @@
 #include "transfer/limit_share.h"
 #include "transfer/near_first.h"
 #include "transfer/only_copies.h"
+#include "transfer/owed_bytes.h"
 #include "transfer/pacing.h"
 #include "transfer/picker.h"
 #include "transfer/preemption.h"
@@ -74,6 +75,7 @@ class Download {
     void on_chain_request(const NodeId& from, const wire::ChainRequest& message, Outbox& out);
     void on_chain_page(Instant now, const NodeId& from, const wire::ChainPage& message, Outbox& out);
     void on_node_gone(Instant now, const NodeId& node, Outbox& out);
+    void on_zone_known(const NodeId& node);
     /// No byte for 400 ms: its chunks are open to others; one request stays as the probe.
     void on_node_silent(Instant now, const NodeId& node, Outbox& out);
     /// False when the request is none of this download any more.
@@ -93,17 +95,23 @@ class Download {
     /// Beside the requests of this node's other downloads, of which so many are `crowded` (blob_turns.h).
     [[nodiscard]] bool has_room(Instant now, std::size_t crowded) const;
     [[nodiscard]] bool is_crowded(Instant now) const { return now < crowded_until_; }
+    /// Not in a crowd: more requests would be refused there.
+    [[nodiscard]] bool is_owed(Instant now) const { return owed.any(now) && !is_crowded(now); }
 
     // Questions.
     [[nodiscard]] const Digest& digest() const { return digest_; }
     [[nodiscard]] std::optional<std::uint64_t> size() const { return size_; }
+    [[nodiscard]] std::uint64_t chunk_size() const { return grid_.chunk_size(); }
     /// It may be given to others.
     [[nodiscard]] bool has(ChunkIndex chunk) const { return opened_ && window_ == 0 && have_.has(chunk); }
     [[nodiscard]] bool readable(ChunkIndex chunk) const { return opened_ && have_.has(chunk); }
     [[nodiscard]] bool over() const { return over_; }
     /// Nothing to ask for until something happens; the facade's note to itself.
     bool idle = false;
-    LimitShare::Tag limit_tag = 0;  // the facade's, too
+    // The facade's, too: where it stands among the other downloads.
+    LimitShare::Tag limit_tag = 0;
+    std::uint64_t last_turn = 0;
+    OwedBytes owed;
     /// All chunks and all links; a resumed file may have the first without the second.
     [[nodiscard]] bool whole() const { return has_all_chunks() && trust_.whole(); }
     [[nodiscard]] bool has_all_chunks() const { return size_ && opened_ && window_ == 0 && have_.full(); }

@@ -20,7 +20,8 @@ bool Download::has_room(Instant now, std::size_t crowded) const {
                                 .of_node = context_.in_flight,
                                 .wanted = outstanding_limit(),
                                 .most = context_.options.outstanding_max,
-                                .rests = rests});
+                                .rests = rests,
+                                .owed = is_owed(now)});
 }
 
 /// The shortest path measured to a neighbour stands for the network.

@@ -44,6 +44,8 @@ struct Transfer::Impl {
     void fill(Instant now, Outbox& out);
     /// The same where the limit of this node is what they share.
     void fill_paced(Instant now, std::vector<Download*>& waiting, std::size_t crowded, Outbox& out);
+    /// After a request of `asker`: see owed_bytes.h.
+    void count_owed(Instant now, Download& asker);
     /// Takes away what ended; a blob that came whole is served from now on.
     void reap(Instant now, Outbox& out);
     /// Tells the download's neighbours that the blob is whole here.

@@ -64,11 +64,28 @@ void Transfer::Impl::fill(Instant now, Outbox& out) {
     if (waiting.empty()) return;
     const auto& pacer = context.options.receiving;
     if (pacer && pacer->limited()) return fill_paced(now, waiting, crowded, out);
-    turns.line_up(waiting, &Download::counted);
+    std::ranges::stable_sort(waiting, {}, [now](const Download* one) {
+        return BlobTurns::Place{!one->is_owed(now), one->counted(), one->last_turn};
+    });
     for (bool sent = true; sent;) {
         sent = false;
         for (Download* download : waiting) {
-            if (!download->idle && download->has_room(now, crowded) && ask_or_idle(now, *download, out)) sent = true;
+            if (download->idle || !download->has_room(now, crowded) || !ask_or_idle(now, *download, out)) continue;
+            download->last_turn = turns.next_turn();
+            count_owed(now, *download);
+            sent = true;
+        }
+    }
+}
+
+void Transfer::Impl::count_owed(Instant now, Download& asker) {
+    const std::uint64_t bytes = asker.chunk_size();
+    asker.owed.on_asked(bytes);
+    for (std::uint64_t small = kChunkSizeMin; small < bytes; small *= 2) {
+        const auto is_larger = [small](const auto& entry) { return entry.second->chunk_size() > small; };
+        const auto larger = static_cast<std::size_t>(std::ranges::count_if(downloads, is_larger));
+        for (auto& [digest, download] : downloads) {
+            if (download->chunk_size() == small) download->owed.on_larger_asked(now, bytes, larger);
         }
     }
 }
@@ -82,7 +99,7 @@ void Transfer::Impl::fill_paced(Instant now, std::vector<Download*>& waiting, st
         held_back = !limit.allows(now) ||
                     (first_outside && first_outside(std::max(now, limit.ready())) <= next.limit_tag);
         if (held_back) return;
-        if (ask_or_idle(now, next, out)) limit_share.on_asked(next.limit_tag, ChunkGrid(*next.size()).chunk_size());
+        if (ask_or_idle(now, next, out)) limit_share.on_asked(next.limit_tag, next.chunk_size());
     }
 }
 

@@ -25,6 +25,7 @@ test('transfer', executable(
   'offer_pace_test.cc',
   'offer_turn_test.cc',
   'only_copies_test.cc',
+  'owed_bytes_test.cc',
   'pacing_test.cc',
   'pass_test.cc',
   'patience_test.cc',
