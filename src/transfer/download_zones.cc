@@ -201,4 +201,8 @@ std::optional<ChunkIndex> Download::first_of_share(Instant now, const Neighbour&
     return {};
 }
 
+void Download::on_zone_known(const NodeId& node) {
+    if (Neighbour* const neighbour = swarm_.find(node)) neighbour->far = !context_.near(node);
+}
+
 }  // namespace fastreg::transfer

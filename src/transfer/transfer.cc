@@ -26,14 +26,20 @@ void Transfer::on_member(Instant now, const Member& member, Outbox& out) {
     if (member.id == impl_->context.self) return;
     if (member.state == MemberState::dead || member.state == MemberState::left) {
         impl_->node_gone(now, member.id, out);
-        impl_->context.forget_zone(member.id);
+        // A far one that is dialled again, or was not dead after all, would pass for near.
+        if (impl_->context.near(member.id)) impl_->context.forget_zone(member.id);
         if (member.state == MemberState::left) on_forgotten(member.id);
         return;
     }
+    const bool was_near = impl_->context.near(member.id);
     impl_->context.set_zone(member.id, member.zone);
+    if (impl_->context.near(member.id) == was_near) return;
+    // It may have become a neighbour before membership knew of it.
+    for (auto& [digest, download] : impl_->downloads) download->on_zone_known(member.id);
 }
 
 void Transfer::on_forgotten(const NodeId& id) {
+    impl_->context.forget_zone(id);
     impl_->context.peers.erase(id);
     impl_->context.waited_for.erase(id);
 }

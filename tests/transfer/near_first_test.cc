@@ -3,6 +3,7 @@
 
 #include <doctest/doctest.h>
 
+#include "core_rig.h"
 #include "swarm_sim.h"
 
 using namespace fastreg;
@@ -55,6 +56,29 @@ TEST_CASE("a node takes a blob from the one copy in its zone, and not from three
     REQUIRE(sim.outcome(1).completed);
     CHECK(sim.crossed() < 0.03);
     CHECK(sim.outcome(1).took < sim.bound() * 1.05);
+}
+
+TEST_CASE("a node of another zone does not pass for near") {
+    CoreRig rig(256);
+    const auto is = [&](MemberState state) {
+        rig.core.on_member(rig.now, {.id = node(1), .state = state, .zone = "other"}, rig.out);
+    };
+    rig.start();
+    rig.source(2);
+    SUBCASE("after it was taken for dead") {
+        is(MemberState::alive);
+        is(MemberState::dead);
+        rig.source(1);
+    }
+    SUBCASE("when it was a neighbour before membership knew of it") {
+        rig.source(1);
+        is(MemberState::alive);
+    }
+    for (std::size_t next = 0; next < 200; ++next) {
+        rig.wait(1ms);
+        rig.arrive(rig.all<FetchChunk>().at(next));
+    }
+    CHECK(std::ranges::count(rig.all<FetchChunk>(), node(1), &FetchChunk::from) < 20);
 }
 
 TEST_CASE("the copy in the own zone holds up nobody") {
