@@ -83,6 +83,8 @@ class Downloads {
                          std::uint64_t end, OnNews on_news, Duration patience = {}, Duration waited = {});
     /// A blob of at most Store::kSmallMax that there was no room to keep: its bytes, which have the digest.
     void read_through(const Digest& digest, std::uint64_t size, std::function<void(Result<Bytes>)> done);
+    /// The same of one that is kept where there is room.
+    void read_small(const Digest& digest, std::optional<std::uint64_t> size, std::function<void(Result<Bytes>)> done);
     /// The reader has consumed up to `offset`.
     void move_stream(StreamId id, std::uint64_t offset);
     void close_stream(StreamId id);
@@ -182,6 +184,9 @@ class Downloads {
         /// come from another file and by another chain: where this link is the same, so were all bytes before it.
         Bytes link{};
         std::shared_ptr<store::Partial> told_of{};  // see Passage: of this nothing is let go while another holds it
+        std::uint64_t size = 0;                     // of the blob
+        /// From a registry that failed in the middle of a body which passes through, to the members.
+        enum class Turn : std::uint8_t { not_yet, due, done } turn = Turn::not_yet;
     };
 
     // downloads.cc
@@ -209,6 +214,7 @@ class Downloads {
     void land_kept(const transfer::FetchChunk& action, Download& download);
 
     // downloads/readers.cc
+    void join_download(StreamId id, const Stream& stream);
     void end_stall(Stream& stream);
     /// Out of the list, for its last news; nothing when it was closed.
     [[nodiscard]] std::optional<Stream> take_stream(StreamId id);
@@ -244,7 +250,9 @@ class Downloads {
     void pass_or_refuse(const Digest& digest, const Error& why);
     void begin_passing(const Digest& digest, Download& download, const Error& why);
     void end_passing_if_unread(const Digest& digest);
+    [[nodiscard]] bool waits_for_readers(const Digest& digest) const;
     void pass_from_outside(const Digest& digest);
+    void turn_to_members(StreamId id);
     /// What one such reader is told.
     void on_passage(StreamId id, const store::Partial* partial, std::uint64_t ready,
                     const std::optional<Error>& failed);

@@ -13,6 +13,7 @@ namespace {
 
 constexpr Duration kLeaseAgain = 300ms;  // while it fetches; a lease lives 10 s, and 700 ms when the link broke
 constexpr Duration kWaitForOther = 1s;   // another node fetches: how long without a new chunk before it is asked again
+constexpr Duration kGivenBack = 100ms;   // the one that fetches has stopped: when its lease is free
 constexpr Duration kLeaseFreed = 750ms;  // the link to the one that fetches broke: when its lease is free if it died
 /// Before the holder of a lease is given up, whatever its owner says; or what a large chunk takes on a slow line.
 constexpr Duration kTrustOther = 15s;         // the lease of one that died is free after 10
@@ -142,7 +143,7 @@ void FirstHand::on_lease(const directory::LeaseSaid& said) {
     pull.queued = false;
     const ChunkIndex here = pull.partial ? pull.partial->map().set_count() : 0;
     const bool got_on = here > std::exchange(pull.seen, here);
-    if (got_on) pull.has_moved();
+    if (got_on || (pull.passes && events_.waits_for_readers(digest))) pull.has_moved();
     if (follows_whole(digest, pull)) events_.fetched_by_other(digest);
     if (said.word.told == wire::Told::not_now || said.word.told == wire::Told::missing) {
         return hear_word(digest, pull, said.word);
@@ -293,10 +294,21 @@ void FirstHand::on_link_down(const NodeId& node) {
     const Outage* const outage = outage_of(node);
     outages_.put(node, {outage != nullptr ? outage->first : parts_.now(), parts_.now()});
     for (const auto& [digest, pull] : pulls_) {
-        if (pull->granted || pull->fetcher != node || pull->wake == Instant::never()) continue;
-        pull->wake = std::min(pull->wake, parts_.now() + kLeaseFreed);
-        pull->seen = std::numeric_limits<ChunkIndex>::max();  // chunks that still go round are no word of it
+        if (pull->fetcher == node) ask_lease_within(*pull, kLeaseFreed);
     }
+}
+
+void FirstHand::on_gives_no_more(const Digest& digest, const NodeId& node) {
+    const auto at = pulls_.find(digest);
+    if (at == pulls_.end() || at->second->fetcher != node) return;
+    // Before its first chunk a fetcher has an empty map, too.
+    if (at->second->partial && at->second->partial->map().set_count() > 0) ask_lease_within(*at->second, kGivenBack);
+}
+
+void FirstHand::ask_lease_within(Pull& pull, Duration time) {
+    if (pull.granted || pull.wake == Instant::never()) return;
+    pull.wake = std::min(pull.wake, parts_.now() + time);
+    pull.seen = std::numeric_limits<ChunkIndex>::max();  // chunks that still go round are no word of the fetcher
 }
 
 void FirstHand::on_silent(const NodeId& node) {
@@ -372,7 +384,7 @@ void FirstHand::pass(const Digest& digest,
                      ReaderId id,
                      PassingReader reader) {
     const auto* place = places_->find(digest);
-    if (passages_.size() >= kPassagesMax) {
+    if (passages_.size() >= kPassagesMax && !reader.begun) {  // store.pass-memory bounds those, too
         return reader.tell(nullptr, 0, Error{Errc::busy, 0, "too many bodies pass through; try again in a moment"});
     }
     if (place == nullptr) {

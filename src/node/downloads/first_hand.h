@@ -31,6 +31,8 @@ class FirstHand {
         std::function<void(const Digest&)> nobody_keeps;
         /// The node that fetched it for all has it whole now. Told again and again.
         std::function<void(const Digest&)> fetched_by_other;
+        /// Of one that passes through: no reader has taken all that is here, so that nothing more need come.
+        std::function<bool(const Digest&)> waits_for_readers;
     };
     FirstHand(Parts& parts, Events events);
     ~FirstHand();
@@ -107,6 +109,8 @@ class FirstHand {
     void on_lease(const directory::LeaseSaid& said);
     /// It may have been the one that fetches for all.
     void on_link_down(const NodeId& node);
+    /// It says that it has nothing of the blob now, or wants it no more: its disk may be full.
+    void on_gives_no_more(const Digest& digest, const NodeId& node);
     /// That its links failed while it was away says nothing of its new boot.
     void on_started_anew(const NodeId& node) { outages_.erase(node); }
     /// It has answered no request for so long that its link is closed: it may hang, or be cut off.
@@ -119,6 +123,8 @@ class FirstHand {
 
     using Turn = std::pair<Digest, ReaderId>;  // 0: of the download that keeps it
     void ask_lease(const Digest& digest, Pull& pull);
+    /// Of one that follows another node.
+    void ask_lease_within(Pull& pull, Duration time);
     // What the answer to that leads to.
     /// Another node had the lease by the last word, its link holds, and a chunk came not long ago, or one of a sibling.
     [[nodiscard]] bool still_follows(const Digest& digest, const Pull& pull);
@@ -140,9 +146,9 @@ class FirstHand {
     };
     [[nodiscard]] const Outage* outage_of(const NodeId& node);
     [[nodiscard]] bool unreachable(const NodeId& node);
-    /// Each that a limit holds back may go on, in the order of these.
     /// Of the fetches that wait for a limit, and could go on at that time.
     [[nodiscard]] transfer::LimitShare::Tag first_in_line(Instant at) const;
+    /// Each that a limit holds back may go on, in the order of that line.
     void give_turns();
     [[nodiscard]] OutsideFetch* fetch_of(const Turn& turn) const;
 

@@ -13,6 +13,7 @@ struct PassingReader {
     std::uint64_t offset = 0;  // of the next byte that it takes
     std::uint64_t end = 0;
     ChunkIndex window = 1;  // chunks in memory ahead of it
+    bool begun = false;     // it has had bytes, and cannot be told to come again
     /// Bytes before `ready` can be read from the file of `partial`. With an error, and then no partial, or with
     /// `ready` at the reader's end, nothing more comes.
     std::function<void(const store::Partial* partial, std::uint64_t ready, std::optional<Error> failed)> tell;

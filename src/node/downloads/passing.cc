@@ -121,6 +121,14 @@ void Downloads::end_passing_if_unread(const Digest& digest) {
     parts_.transfer.cancel(parts_.now(), digest, parts_.transfer_out);
 }
 
+bool Downloads::waits_for_readers(const Digest& digest) const {
+    const auto at = downloads_.find(digest);
+    return at != downloads_.end() && std::ranges::all_of(at->second.streams, [this](StreamId id) {
+        const auto stream = streams_.find(id);
+        return stream != streams_.end() && stream->second.taken < stream->second.ready;
+    });
+}
+
 /// No member has it or fetches it: each of its readers gets it from the registry, by a request of its own.
 void Downloads::pass_from_outside(const Digest& digest) {
     const auto at = downloads_.find(digest);
@@ -142,6 +150,7 @@ void Downloads::pass_from_outside(const Digest& digest) {
                          {.offset = stream->second.taken,
                           .end = stream->second.end,
                           .window = chunks_ahead(download.partial->grid()),
+                          .begun = stream->second.begun,
                           .tell = [this, id](const auto* partial, std::uint64_t ready, const auto& failed) {
                               on_passage(id, partial, ready, failed);
                           }});
@@ -156,12 +165,30 @@ void Downloads::on_passage(StreamId id,
     if (at == streams_.end()) return;
     if (failed) {
         first_hand_.drop_reader(id);
+        // In the middle of a body, once: members may have the blob by now.
+        if (at->second.begun && failed->code != Errc::corrupt && at->second.turn == Stream::Turn::not_yet) {
+            at->second.turn = Stream::Turn::due;
+            return turn_to_members(id);
+        }
         const auto stream = take_stream(id);
         return stream->on_news({nullptr, stream->ready, false, *failed});
     }
     Stream& stream = at->second;
     if (ready > stream.ready && !continues(stream, *partial)) return cut_stream(id);
     if (ready >= stream.ready) tell_ready(stream, *partial, partial->file(), std::min(ready, stream.end));
+}
+
+/// Not before its client has read what came from the registry: the next news is of another file.
+void Downloads::turn_to_members(StreamId id) {
+    const auto at = streams_.find(id);
+    if (at == streams_.end()) return;
+    Stream& stream = at->second;
+    if (stream.turn != Stream::Turn::due || stream.taken < stream.ready) return;
+    stream.turn = Stream::Turn::done;
+    if (has_other_size(stream.digest, stream.size)) return cut_stream(id);
+    pass_reserved_ -= std::exchange(stream.reserved, 0);
+    stream.begin = stream.ready;
+    join_download(id, stream);
 }
 
 /// Somebody joined: there may be room by now.
@@ -281,6 +308,15 @@ void Downloads::read_through(const Digest& digest, std::uint64_t size, std::func
     // What was told inside that call did not know which stream it was of.
     if (reading->over) return close_stream(reading->id);
     move_stream(reading->id, reading->bytes.size());
+}
+
+void Downloads::read_small(const Digest& digest, std::optional<std::uint64_t> size,
+                           std::function<void(Result<Bytes>)> done) {
+    acquire(digest, size, false, std::nullopt, [this, digest, size, done = std::move(done)](const Status& here) {
+        if (here) return parts_.store.read_small(digest, store::Store::kSmallMax, done);
+        if (size && cannot_be_kept(here.error())) return read_through(digest, *size, done);
+        done(tl::unexpected<Error>(here.error()));
+    });
 }
 
 }  // namespace fastreg::node

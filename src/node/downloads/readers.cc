@@ -25,16 +25,19 @@ StreamId Downloads::open_stream(const Digest& digest, std::uint64_t size, std::u
     stream = {digest, begin, end, std::move(on_news), parts_.now(), false, begin, begin};
     stream.patience = patience;
     if (patience > Duration{}) impatient_.emplace(parts_.now() + std::max<Duration>(patience - waited, 1s), id);
-    Download& download = start(digest, size, false);
-    download.streams.push_back(id);
-    if (download.passing) {
-        try_keep(digest);
-    } else {
-        parts_.transfer.add_reader(parts_.now(), digest, id, begin, end, parts_.transfer_out);
-        advance_streams(digest, download.finishing);
-    }
+    stream.size = size;
+    join_download(id, stream);
     parts_.drain();
     return id;
+}
+
+void Downloads::join_download(StreamId id, const Stream& stream) {
+    const Digest digest = stream.digest;  // the stream may end in here
+    Download& download = start(digest, stream.size, false);
+    download.streams.push_back(id);
+    if (download.passing) return try_keep(digest);
+    parts_.transfer.add_reader(parts_.now(), digest, id, stream.begin, stream.end, parts_.transfer_out);
+    advance_streams(digest, download.finishing);
 }
 
 void Downloads::move_stream(StreamId id, std::uint64_t offset) {
@@ -48,6 +51,7 @@ void Downloads::move_stream(StreamId id, std::uint64_t offset) {
     parts_.transfer.move_reader(parts_.now(), stream.digest, id, offset, parts_.transfer_out);
     stream.taken = std::max(stream.taken, offset);
     first_hand_.move_reader(id, offset);
+    turn_to_members(id);
     parts_.drain();
 }
 

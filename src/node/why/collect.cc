@@ -252,19 +252,11 @@ class ReferenceWalk : public std::enable_shared_from_this<ReferenceWalk> {
             facts_.manifest_unread = "no member that can be reached has it";
             return finish();
         }
-        core_.downloads().acquire(*facts_.digest, facts_.row_size, false, std::nullopt,
-                                  [self = shared_from_this()](const Status& here) {
-                                      if (!here) return self->unread(here.error());
-                                      self->core_.store().read_small(*self->facts_.digest, store::Store::kSmallMax,
-                                                                     [self](Result<Bytes> bytes) {
-                                                                         if (!bytes) return self->unread(bytes.error());
-                                                                         self->look_at_parts(*bytes);
-                                                                     });
-                                  });
-    }
-    void unread(const Error& why) {
-        facts_.manifest_unread = describe(why);
-        finish();
+        core_.downloads().read_small(*facts_.digest, facts_.row_size, [self = shared_from_this()](Result<Bytes> bytes) {
+            if (bytes) return self->look_at_parts(*bytes);
+            self->facts_.manifest_unread = describe(bytes.error());
+            self->finish();
+        });
     }
 
     void look_at_parts(const Bytes& bytes) {

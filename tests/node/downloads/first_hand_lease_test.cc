@@ -30,6 +30,13 @@ struct LeaseStory : Puller {
         while (core.directory().owners(own).front() == peer(9)) own = digest_of(HashAlg::sha256, as_bytes(own.str()));
         return own;
     }
+    void member_gives_chunk(const Digest& of) {
+        disk.store->open_partial(of, blob.size(), [&](auto partial) {
+            const ChunkIndex next = (*partial)->map().first_missing();
+            const auto landing = store::ChunkLanding::first_hand(*partial, next, (*partial)->link_before(next));
+            disk.store->land(*landing, 0, store::make_block(ByteView(blob).first(kChunkSizeMin)), {}, [](auto) {});
+        });
+    }
     /// What the node asked other owners for in the next second.
     std::vector<directory::Terms> renewals(bool bytes_come) {
         net.sent.clear();
@@ -89,13 +96,6 @@ struct Yielding : LeaseStory {
         fetch_for(2s);
         other_takes_over(1, 0, 1);
         REQUIRE(origin.receiver == nullptr);
-    }
-    void member_gives_chunk() {
-        disk.store->open_partial(own, blob.size(), [&](auto partial) {
-            const ChunkIndex next = (*partial)->map().first_missing();
-            const auto landing = store::ChunkLanding::first_hand(*partial, next, (*partial)->link_before(next));
-            disk.store->land(*landing, 0, store::make_block(ByteView(blob).first(kChunkSizeMin)), {}, [](auto) {});
-        });
     }
     /// This node gets nothing of it. The registry gives what is taken. Returns the longest time without a byte.
     Duration successor_fetches_for(Duration span) {
@@ -308,6 +308,21 @@ TEST_CASE_FIXTURE(LeaseStory, "a lease that runs out is not taken at once while 
     CHECK(origin.offsets.size() == 1);
 }
 
+TEST_CASE_FIXTURE(LeaseStory, "a fetcher whose disk fills up is succeeded at once") {
+    // All stood still for up to two seconds, beside a lease that it had given back.
+    const Digest own = owned_here();
+    other_asks(own);
+    want(own, blob.size());
+    member_gives_chunk(own);
+    pass(100ms);
+    core.on_frame(peer(9), wire::Purpose::directory, wire::encode(wire::LeaseAsk{.subject = own, .done = true}));
+    const wire::Map nothing{own, blob.size(), false, false, true, ChunkMap(ChunkGrid(blob.size()).count()), {}};
+    SUBCASE("the blob passes through it") { core.on_transfer(peer(9), nothing); }
+    SUBCASE("nobody reads it there") { core.on_transfer(peer(9), wire::Done{own}); }
+    pass(200ms);
+    CHECK(origin.offsets == std::vector{kChunkSizeMin});
+}
+
 TEST_CASE_FIXTURE(LeaseStory, "who is not answered by a fetcher that renews its lease no more takes its place") {
     // All waited until gossip called it dead.
     const Digest own = owned_here();
@@ -427,14 +442,14 @@ TEST_CASE_FIXTURE(Yielding, "the paused fetch ends when the successor has caught
     hand_over();
     successor_fetches_for(9s);
     REQUIRE((origin.receiver != nullptr && origin.paused));
-    member_gives_chunk();
+    member_gives_chunk(own);
     successor_fetches_for(1500ms);
     CHECK(origin.receiver == nullptr);
 }
 
 TEST_CASE_FIXTURE(Yielding, "a chunk that a member gave before the pause does not end it") {
     hand_over();
-    member_gives_chunk();
+    member_gives_chunk(own);
     successor_fetches_for(10s);
     CHECK((origin.receiver != nullptr && origin.paused));
 }
