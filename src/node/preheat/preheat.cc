@@ -8,6 +8,7 @@
 
 #include "base/log.h"
 #include "base/owners.h"
+#include "gossip/gossip.h"
 #include "registry/manifest.h"
 
 namespace fastreg::node {
@@ -49,9 +50,10 @@ Result<std::size_t> read_count(std::string_view wanted) {
                                             "' names no nodes; write all, a number, or zone:NAME");
 }
 
-/// By "all", or by its zone.
+/// By "all", or by its zone: as that is configured, or as others see it.
 bool is_meant(std::string_view wanted, const Member& member) {
-    return wanted == "all" || (wanted.starts_with(kZoneWord) && wanted.substr(kZoneWord.size()) == member.zone);
+    if (!wanted.starts_with(kZoneWord)) return wanted == "all";
+    return gossip::zone_as_seen(std::string(wanted.substr(kZoneWord.size()))) == member.zone;
 }
 
 /// Why a member is waited for no longer, until it is back; empty for one that is.
@@ -87,7 +89,7 @@ Result<std::vector<NodeId>> choose_nodes(std::string_view wanted, const Digest& 
     if (wanted.starts_with(kZoneWord)) {
         std::set<std::string> zones;
         for (const Member* member : chosen) zones.insert(member->zone.empty() ? "(none)" : member->zone);
-        std::erase_if(chosen, [&](const Member* member) { return member->zone != wanted.substr(kZoneWord.size()); });
+        std::erase_if(chosen, [&](const Member* member) { return !is_meant(wanted, *member); });
         if (chosen.empty()) {
             return fail(Errc::not_found, "no node of zone '" + std::string(wanted.substr(kZoneWord.size())) +
                                              "' is alive; there are: " + joined(zones));
@@ -222,14 +224,8 @@ void Preheat::read_small(const r::Name& name, const r::Descriptor& blob,
         if (answer != nullptr && answer->head.status != 200) {
             return done(fail(Errc::unavailable, refusal_in_words(said)));
         }
-        core_.downloads().acquire(blob.digest, blob.size, false, std::nullopt, [=, this](const Status& here) {
-            if (alive.expired()) return;
-            const auto read = [=](const Result<Bytes>& bytes) {
-                if (!alive.expired()) done(bytes);
-            };
-            if (here) return core_.store().read_small(blob.digest, store::Store::kSmallMax, read);
-            if (cannot_be_kept(here.error())) return core_.downloads().read_through(blob.digest, blob.size, read);
-            done(tl::unexpected<Error>(here.error()));
+        core_.downloads().read_small(blob.digest, blob.size, [=](const Result<Bytes>& bytes) {
+            if (!alive.expired()) done(bytes);
         });
     });
 }

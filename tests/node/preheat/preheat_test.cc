@@ -151,6 +151,8 @@ TEST_CASE("an image is brought to all nodes that are alive, to those of a zone, 
     CHECK(count("all") == 9);
     CHECK(count("zone:even") == 5);
     CHECK(count("zone:odd") == 4);
+    others[2].zone = "rack-9";
+    CHECK(count("zone:rack 9") == 1);  // as it is configured
     CHECK(count("3") == 3);
     CHECK(count("9") == 9);
     for (const char* wrong : {"0", "-1", "3x", "some", "ALL"}) {
