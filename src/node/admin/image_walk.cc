@@ -100,7 +100,16 @@ void ImageWalk::take_next() {
 
 /// A manifest is small: one that is not here is fetched, to know what it names. Layers are not.
 void ImageWalk::read(const Todo& todo) {
-    core_.downloads().read_small(todo.digest, todo.size, [self = shared_from_this(), todo](const Result<Bytes>& bytes) {
+    core_.downloads().acquire(todo.digest, todo.size, false, std::nullopt,
+                              [self = shared_from_this(), todo](const Status& here) {
+                                  if (!here) return self->note(todo, describe_outside(here.error()));
+                                  self->read_bytes(todo);
+                              });
+}
+
+void ImageWalk::read_bytes(const Todo& todo) {
+    core_.store().read_small(todo.digest, store::Store::kSmallMax,
+                             [self = shared_from_this(), todo](const Result<Bytes>& bytes) {
         if (!bytes) return self->note(todo, describe_outside(bytes.error()));
         const auto manifest = registry::parse_manifest(*bytes, todo.type);
         if (!manifest) return self->note(todo, "it cannot be read: " + manifest.error().message);

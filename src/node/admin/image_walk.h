@@ -59,6 +59,7 @@ class ImageWalk : public std::enable_shared_from_this<ImageWalk> {
     void step();
     void take_next();
     void read(const Todo& todo);
+    void read_bytes(const Todo& todo);
     void note(const Todo& todo, std::string why);
 
     Core& core_;
