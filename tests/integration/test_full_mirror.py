@@ -74,6 +74,21 @@ def test_a_body_that_passes_through_outlives_its_registry():
         until(lambda: full.status()["store"]["passing"] == 0, "nothing is left on its way")
 
 
+def test_a_registry_that_wants_a_rest_gets_it_though_no_member_has_the_blob():
+    layer = os.urandom(64 * MIB)
+    with mesh_with_small_disk([layer]) as (_, upstream, full):
+        fill(full.data_dir, 0)
+        passing = Body(full, layer)
+        upstream.away, upstream.rest, upstream.cut_after = 429, "60", 0
+        upstream.forget()
+        came = 0
+        while piece := passing.answer.read1(MIB):
+            came += len(piece)
+        check(came < len(layer) - MIB, "the body is cut")
+        equal(upstream.count("GET", "/blobs/"), 1, "requests after it broke off")
+        until(lambda: full.status()["store"]["passing"] == 0, "nothing is left on its way")
+
+
 def test_twenty_bodies_go_on_when_the_disk_fills_up():
     """Four were cut for a limit of 16, which is meant for clients that can still be told to come again."""
     layers = [os.urandom(5 * MIB) for _ in range(20)]

@@ -185,8 +185,9 @@ class Downloads {
         Bytes link{};
         std::shared_ptr<store::Partial> told_of{};  // see Passage: of this nothing is let go while another holds it
         std::uint64_t size = 0;                     // of the blob
-        /// From a registry that failed in the middle of a body which passes through, to the members.
-        enum class Turn : std::uint8_t { not_yet, due, done } turn = Turn::not_yet;
+        /// In the middle of a body that passes through: it turns to the members, and not back.
+        std::optional<Error> registry_failed{};
+        bool turned = false;
     };
 
     // downloads.cc

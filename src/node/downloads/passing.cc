@@ -144,6 +144,10 @@ void Downloads::pass_from_outside(const Digest& digest) {
             stream->second.told_of = download.partial;
             continue;
         }
+        if (const std::optional<Error> failed = stream->second.registry_failed) {  // it would begin at byte 0
+            on_passage(id, nullptr, 0, failed);
+            continue;
+        }
         first_hand_.pass(digest,
                          download.partial,
                          id,
@@ -166,8 +170,8 @@ void Downloads::on_passage(StreamId id,
     if (failed) {
         first_hand_.drop_reader(id);
         // In the middle of a body, once: members may have the blob by now.
-        if (at->second.begun && failed->code != Errc::corrupt && at->second.turn == Stream::Turn::not_yet) {
-            at->second.turn = Stream::Turn::due;
+        if (at->second.begun && failed->code != Errc::corrupt && !at->second.registry_failed) {
+            at->second.registry_failed = failed;
             return turn_to_members(id);
         }
         const auto stream = take_stream(id);
@@ -183,8 +187,7 @@ void Downloads::turn_to_members(StreamId id) {
     const auto at = streams_.find(id);
     if (at == streams_.end()) return;
     Stream& stream = at->second;
-    if (stream.turn != Stream::Turn::due || stream.taken < stream.ready) return;
-    stream.turn = Stream::Turn::done;
+    if (!stream.registry_failed || stream.taken < stream.ready || std::exchange(stream.turned, true)) return;
     if (has_other_size(stream.digest, stream.size)) return cut_stream(id);
     pass_reserved_ -= std::exchange(stream.reserved, 0);
     stream.begin = stream.ready;
