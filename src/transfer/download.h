@@ -117,6 +117,8 @@ class Download {
     [[nodiscard]] bool has_all_chunks() const { return size_ && opened_ && window_ == 0 && have_.full(); }
     [[nodiscard]] std::uint64_t verified_run(std::uint64_t offset) const;
     [[nodiscard]] std::size_t counted() const { return requests_.counted(); }
+    /// Right after a request_one() that sent one.
+    [[nodiscard]] NodeId last_asked() const { return requests_.all().empty() ? NodeId{} : requests_.all().back().from; }
     [[nodiscard]] OnlyCopies& only_copies() { return only_copies_; }
     /// Up to three neighbours that have the chunk, at random, for BUSY.
     [[nodiscard]] std::vector<NodeId> others_with(ChunkIndex chunk, const NodeId& asker);

@@ -13,7 +13,7 @@ namespace fastreg::transfer {
 
 class OwedBytes {
   public:
-    /// One of `larger` blobs, all that have larger chunks than this one, has asked for a chunk of `bytes`.
+    /// One of `larger` blobs, all that have larger chunks than this one, has asked a neighbour of this one for `bytes`.
     void on_larger_asked(Instant now, std::uint64_t bytes, std::size_t larger) {
         owed_ = std::min((any(now) ? owed_ : 0) + bytes / larger, bytes);
         until_ = now + kFor;

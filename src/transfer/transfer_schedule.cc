@@ -85,7 +85,8 @@ void Transfer::Impl::count_owed(Instant now, Download& asker) {
         const auto is_larger = [small](const auto& entry) { return entry.second->chunk_size() > small; };
         const auto larger = static_cast<std::size_t>(std::ranges::count_if(downloads, is_larger));
         for (auto& [digest, download] : downloads) {
-            if (download->chunk_size() == small) download->owed.on_larger_asked(now, bytes, larger);
+            if (download->chunk_size() != small || download->swarm().find(asker.last_asked()) == nullptr) continue;
+            download->owed.on_larger_asked(now, bytes, larger);
         }
     }
 }

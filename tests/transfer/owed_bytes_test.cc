@@ -17,13 +17,14 @@ constexpr std::uint64_t kMiB = 1U << 20U;
 struct SlowSenders : CoreRig {
     SlowSenders(unsigned count, std::uint64_t bytes_a_second) : senders(count), rate(bytes_a_second) {}
 
-    Digest want(std::uint64_t size) {
+    /// The senders are the nodes from `first` on.
+    Digest want(std::uint64_t size, unsigned first = 1) {
         Digest blob = digest;
         blob.value[1] = static_cast<std::byte>(++blobs);
         const ChunkGrid cut(size);
         core.want(now, blob, size, {}, *Chain::from_bytes(HashAlg::sha256, cut, Bytes((cut.count() - 1) * 32)), out);
         core.on_opened(now, blob, {}, {}, out);
-        for (unsigned n = 1; n <= senders; ++n) {
+        for (unsigned n = first; n < first + senders; ++n) {
             core.on_holders(now, blob, {}, {{node(n), true}}, out);
             core.on_message(now, node(n), wire::Map{blob, size, true, false, false, ChunkMap(cut.count(), true), {}},
                             out);
@@ -83,6 +84,16 @@ TEST_CASE("a small blob beside three large ones gets a quarter of what slow send
             CHECK(rig.came[small] <= 100 * kMiB);
             for (const Digest& other : others) CHECK(rig.came[other] >= 64 * kMiB);
         }
+    }
+}
+
+TEST_CASE("a small blob is owed nothing for what comes from other senders than its own") {
+    SlowSenders rig(1, 16 * kMiB);
+    rig.want(600 * kMiB, 1);
+    rig.want(128 * kMiB, 2);
+    for (int look = 0; look < 100; ++look) {
+        rig.go_on(10ms);
+        REQUIRE(rig.lines[node(2)].asked.size() <= 4);
     }
 }
 
