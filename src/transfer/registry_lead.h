@@ -3,6 +3,7 @@
 // speeds add up (docs/decisions/0070). A value.
 #pragma once
 
+#include <algorithm>
 #include <utility>
 
 #include "base/ids.h"
@@ -24,13 +25,15 @@ class RegistryLead {
     }
 
     /// `front`: the first missing chunk. `member_takes`: from a request to its last byte. False as soon as the
-    /// registry has been silent for that long.
+    /// registry has been silent for that long, or for kSilence and four of its chunks.
     [[nodiscard]] bool leads(Instant now, ChunkIndex front, Duration member_takes) const {
         if (front < next_ || now >= last_ + member_takes) return false;
-        return each_ <= member_takes / (front - next_ + 1);
+        return each_ <= member_takes / (front - next_ + 1) && now < last_ + std::max(kSilence, each_ * 4);
     }
 
   private:
+    static constexpr Duration kSilence = 100ms;  // `member_takes` has a queue in it, which a reader's chunk overtakes
+
     ChunkIndex next_ = 0;  // that it sends
     Instant last_{};
     Duration each_ = Duration::max();  // between its last two chunks; max(): not known yet

@@ -156,6 +156,29 @@ def test_a_registry_that_gains_nothing_is_let_go_until_the_member_is_gone():
         equal(upstream.count("GET", digest_of(layer)), 2, "questions to the registry in all")
 
 
+def test_a_registry_that_failed_for_a_moment_is_asked_again():
+    """The slow member's chunks were taken for those of another node's fetch."""
+    with at_a_slow_member(2, 30_000_000) as (mesh, upstream, layer), concurrent.futures.ThreadPoolExecutor() as side:
+        upstream.away = 503
+        taken = side.submit(take, mesh[2], layer)
+        until(lambda: "upstream.fetch_failed" in mesh[2].log_text(), "it has tried the registry")
+        upstream.away = 0
+        taken.result()
+        check(upstream.bytes > len(layer) / 3, f"the registry gave {upstream.bytes} bytes")
+
+
+def test_a_registry_is_not_taken_for_as_slow_as_one_of_many_connections():
+    with at_a_slow_member(2, 20_000_000) as (mesh, upstream, layer):
+        cold = [os.urandom(5_000_000) for _ in range(8)]
+        upstream.push_manifest("library/app", "v2", cold)
+        equal(mesh[2].get("/v2/library/app/manifests/v2", Accept="*/*").status, 200, "the manifest")
+        upstream.rate = 1_800_000  # of each
+        at_once([lambda one=one: take(mesh[2], one) for one in cold])
+        upstream.rate = 0
+        take(mesh[2], layer)
+        equal(upstream.count("GET", digest_of(layer)), 1, "questions to the registry")
+
+
 @contextlib.contextmanager
 def layers_at_a_slow_member(count, size):
     """(the second node, a registry that is slower yet, layers of it)."""

@@ -54,6 +54,13 @@ TEST_CASE("the registry leads while it has the front here sooner than a member")
     CHECK_FALSE(sending_one_each(10ms).leads(kMoment + 100ms, 10, 100ms));  // it has fallen silent
 }
 
+TEST_CASE("a quick registry that falls silent is not waited for as long as a slow member's queue takes") {
+    // Its client stood still for 1.3 s.
+    CHECK(sending_one_each(10ms).leads(kMoment + 99ms, 10, 1s));
+    CHECK_FALSE(sending_one_each(10ms).leads(kMoment + 100ms, 10, 1s));
+    CHECK(sending_one_each(100ms).leads(kMoment + 300ms, 10, 1s));
+}
+
 TEST_CASE("a registry that is behind the front has to catch up first, and one that is past it never brings it") {
     CHECK(sending_one_each(10ms).leads(kMoment, 15, 100ms));
     CHECK_FALSE(sending_one_each(10ms).leads(kMoment, 25, 100ms));

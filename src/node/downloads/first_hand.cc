@@ -106,7 +106,19 @@ bool FirstHand::has_given_for(const Digest& digest, Duration time) const {
 void FirstHand::came_beside(const Digest& digest, double speed) {
     const auto at = pulls_.find(digest);
     // What it sends may be here already.
-    if (at != pulls_.end()) speeds_.put(at->second->site(), std::max(speed, at->second->speed()));
+    if (at != pulls_.end()) speeds_.put(at->second->site(), {std::max(speed, at->second->speed()), parts_.now()});
+}
+
+/// One of many connections tells little: they may share the line, or the registry give each of them the same.
+void FirstHand::note_speed(const Pull& ended) {
+    double speed = ended.speed();
+    if (speed == 0 || ended.beside) return;
+    for (const auto& [digest, other] : pulls_) {
+        if (other->fetching() && other->site() == ended.site()) speed += other->speed();
+    }
+    const Measured* const before = speeds_.find(ended.site());
+    if (before != nullptr && before->at > ended.gives_since()) speed = std::max(speed, before->speed);
+    speeds_.put(ended.site(), {speed, parts_.now()});
 }
 
 void FirstHand::set_aside(const Digest& digest) {
@@ -361,7 +373,7 @@ void FirstHand::over(const Digest& digest, bool complete) {
     if (at == pulls_.end()) return;
     auto pull = std::move(at->second);
     pulls_.erase(at);
-    if (const double speed = pull->speed(); speed > 0 && !pull->beside) speeds_.put(pull->site(), speed);
+    note_speed(*pull);
     // One that came whole keeps its lease to the end: who asks before the directory knows is sent here.
     if (pull->granted && !complete) pull->give_back_lease();
     if (pull->terms.holds && complete) {
@@ -454,7 +466,10 @@ RegistrySpeed FirstHand::speed_of(const Digest& digest) {
     const Origin::Place* const place = places_->find(digest);
     if (place == nullptr) return {.measured = {}, .limit = 0};
     RegistrySpeed speed;
-    if (const double* const measured = speeds_.find(place->site)) speed.measured = *measured;
+    if (const Measured* const measured = speeds_.find(place->site)) {
+        speed.measured = measured->speed;
+        speed.age = parts_.now() - measured->at;
+    }
     for (const Pacer* pacer : {place->origin->usable_pacer(), parts_.options.transfer_options.receiving.get()}) {
         if (pacer == nullptr || !pacer->limited()) continue;
         speed.limit = std::min(speed.limit, static_cast<double>(pacer->rate()));
@@ -518,7 +533,8 @@ void FirstHand::on_deadline(Instant now) {
         Pull& pull = *at->second;
         pull.stop_if_caught_up();
         const ChunkIndex here = pull.partial ? pull.partial->map().set_count() : 0;
-        if (!pull.granted && !pull.accuses && here > pull.seen) {  // it comes from the one that fetches
+        const bool follows = !pull.granted && !pull.accuses && !pull.was_refused_beside();
+        if (follows && here > pull.seen) {  // it comes from the one that fetches
             pull.seen = here;
             pull.has_moved();
             pull.wake = now + kWaitForOther;

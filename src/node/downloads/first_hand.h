@@ -123,6 +123,8 @@ class FirstHand {
 
     using Turn = std::pair<Digest, ReaderId>;  // 0: of the download that keeps it
     void ask_lease(const Digest& digest, Pull& pull);
+    /// Of its registry, at the end of a pull that is no longer in the list.
+    void note_speed(const Pull& ended);
     /// Of one that follows another node.
     void ask_lease_within(Pull& pull, Duration time);
     // What the answer to that leads to.
@@ -163,8 +165,12 @@ class FirstHand {
     SharedRates rates_;
     static constexpr std::size_t kPlacesMax = 65'536;
     std::optional<Recent<Digest, Origin::Place>> places_{kPlacesMax};
-    Recent<std::string, double> speeds_{256};  // by site
-    Recent<Digest, bool> wrong_{1024};         // their registry sent other bytes than members have
+    struct Measured {
+        double speed = 0;  // bytes a second
+        Instant at;
+    };
+    Recent<std::string, Measured> speeds_{256};  // by site
+    Recent<Digest, bool> wrong_{1024};           // their registry sent other bytes than members have
     Recent<std::uint64_t, Instant> came_by_repository_{1024};
     Recent<NodeId, Outage> outages_{1024};
     std::map<Digest, std::unique_ptr<Pull>> pulls_;

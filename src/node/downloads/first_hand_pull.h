@@ -81,6 +81,7 @@ class FirstHand::Pull final : public OutsideFetch {
     void has_moved();
     /// Bytes a second of its registry, from the first chunk to the last; 0: too little came to tell.
     [[nodiscard]] double speed() const;
+    [[nodiscard]] Instant gives_since() const { return first_; }
     /// See those of FirstHand.
     [[nodiscard]] bool has_given_for(Duration time) const;
     void set_aside();
@@ -96,6 +97,8 @@ class FirstHand::Pull final : public OutsideFetch {
         note_failure(error);
         refuse(error);
     }
+    /// It waits to try again; the chunks that come meanwhile are of the slow members.
+    [[nodiscard]] bool was_refused_beside() const { return beside && refused_; }
 
   private:
     void on_chunk(ChunkIndex chunk) override;
@@ -122,6 +125,7 @@ class FirstHand::Pull final : public OutsideFetch {
     const std::uint64_t number_;  // who came first has its turn first, also when its fetch broke off
     bool behind_image_ = false;   // queued for that reason: a free place of this node is of no use to it
     bool refused_ = false;
+    Duration beside_pause_{};  // after the last refusal
     bool offered_ = false;  // its lease, by yields_at()
     std::optional<ChunkIndex> waits_with_;  // so many chunks, in wait_for_registry()
     Instant waits_until_{};                 // for one more

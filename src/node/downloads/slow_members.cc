@@ -9,6 +9,7 @@ constexpr Duration kSilent = 2s;  // at 10 s the pull would fail
 constexpr double kTimesFaster = 2;
 constexpr double kSecondsLeft = 5;  // at the pace of the members; less is not worth a request
 constexpr double kTimesHelps = 1.25;
+constexpr Duration kBadDayLasts = 120s;  // a registry that was slow is not tried, and so not measured again
 // Bytes a second, while nothing is measured.
 constexpr double kRegistryGuess = 100e6;
 constexpr double kLineGuess = 4e6;
@@ -35,8 +36,9 @@ bool members_are_silent(const transfer::DownloadView& pull) {
 bool members_are_slow(const transfer::DownloadView& pull, const Pace& pace, std::uint64_t left,
                       const RegistrySpeed& registry) {
     if (pace.now < 1) return false;  // it waits for its turn
-    const double could =
-        std::min({registry.measured.value_or(kRegistryGuess), registry.limit, line_of(pull, pace, registry)});
+    double gives = registry.measured.value_or(kRegistryGuess);
+    if (registry.age >= kBadDayLasts) gives = std::max(gives, kRegistryGuess);
+    const double could = std::min({gives, registry.limit, line_of(pull, pace, registry)});
     return pace.now * kTimesFaster < could && static_cast<double>(left) > pace.now * kSecondsLeft;
 }
 

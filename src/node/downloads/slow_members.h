@@ -17,8 +17,9 @@ namespace fastreg::node {
 
 /// What this node knows of a registry, in bytes a second.
 struct RegistrySpeed {
-    std::optional<double> measured;                          // when it last fetched some MiB there
+    std::optional<double> measured;                          // when it last fetched some MiB there, all together
     double limit = std::numeric_limits<double>::infinity();  // of that registry, or of all that the node takes
+    Duration age{};                                          // of `measured`
 };
 
 /// `pace`: of a window in all of which members gave. `left`: bytes of all blobs that members are giving.

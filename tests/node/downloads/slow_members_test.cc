@@ -47,6 +47,14 @@ TEST_CASE("a node alone cannot tell a slow member from a slow line and tries; a 
     CHECK_FALSE(members_are_slow(pull_among(15), pace, kMuchLeft, {}));
 }
 
+TEST_CASE("a registry that was slow once is tried again after two minutes") {
+    // It was never asked beside members again, and so never measured again.
+    const Pace pace{.now = 1e6, .line = 1e6};
+    CHECK_FALSE(members_are_slow(pull_among(0), pace, kMuchLeft, {.measured = 1e6, .age = 119s}));
+    CHECK(members_are_slow(pull_among(0), pace, kMuchLeft, {.measured = 1e6, .age = 120s}));
+    CHECK_FALSE(members_are_slow(pull_among(15), pace, kMuchLeft, {.measured = 1e6, .age = 120s}));  // slow lines
+}
+
 TEST_CASE("a registry that adds less than a quarter is let go") {
     CHECK(registry_helps(1e6, 1.3e6));
     CHECK_FALSE(registry_helps(1e6, 1.2e6));
