@@ -67,7 +67,12 @@ Downloads::Downloads(Parts& parts)
                            parts_.transfer.cancel(parts_.now(), digest, parts_.transfer_out);
                            fail_all(digest, error);
                        },
-                   .no_room = [this](const Digest& digest, const Error& error) { pass_or_refuse(digest, error); },
+                   .no_room =
+                       [this](const Digest& digest, const Error& error) {
+                           Meters* const meters = parts_.options.meters;
+                           if (meters != nullptr && error.code == Errc::no_space) meters->disk_full.add();
+                           pass_or_refuse(digest, error);
+                       },
                    .nobody_keeps = [this](const Digest& digest) { pass_from_outside(digest); },
                    .fetched_by_other = [this](const Digest& digest) { watch_members(digest); },
                    .waits_for_readers = [this](const Digest& digest) { return waits_for_readers(digest); }}),

@@ -123,6 +123,8 @@ class FirstHand {
 
     using Turn = std::pair<Digest, ReaderId>;  // 0: of the download that keeps it
     void ask_lease(const Digest& digest, Pull& pull);
+    /// False where nobody would gain: it asks for the lease at once then.
+    [[nodiscard]] bool lets_others_first(const Digest& digest, Pull& pull);
     /// Of its registry, at the end of a pull that is no longer in the list.
     void note_speed(const Pull& ended);
     /// Of one that follows another node.

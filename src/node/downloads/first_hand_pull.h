@@ -66,6 +66,8 @@ class FirstHand::Pull final : public OutsideFetch {
     NodeId fetcher;       // another node, by the last word of the directory
     Instant moved;        // when a new chunk was last seen
     ChunkIndex seen = 0;  // chunks that were here when the wake was set
+    /// It `passes`, and leaves the lease to nodes that have room.
+    Instant others_first_until{};
     /// When it last gave the lease back for want of a turn.
     Instant queued_until{};
     /// When `fetcher` was first seen to be ahead, since `moved`.

@@ -323,6 +323,32 @@ TEST_CASE_FIXTURE(LeaseStory, "a fetcher whose disk fills up is succeeded at onc
     CHECK(origin.offsets == std::vector{kChunkSizeMin});
 }
 
+TEST_CASE_FIXTURE(LeaseStory, "a node without room leaves a large blob's lease to one that asks a moment later") {
+    // Both fetched it, each with half of the registry's line: the fan-out took 1.7 times as long.
+    const Digest own = owned_here();
+    core.downloads().first_hand().found_at(own, {&origin, "library/app", false});
+    std::size_t fetches = 0;
+    SUBCASE("it is full from the start") { disk.leave_room(1U << 20U); }
+    SUBCASE("it fills up while it fetches") { fetches = 1; }
+    BodyReader reader;
+    reader.open(core, own, 30'000'000, 0, 30'000'000);
+    for (int step = 0; step < 100 && origin.offsets.empty() && !core.downloads().first_hand().asks(own); ++step) {
+        pass(10ms);  // its look-up
+    }
+    pass(100ms);
+    REQUIRE(origin.offsets.size() == fetches);
+    if (fetches > 0) {
+        disk.fs.set_capacity(0);
+        (void)origin.receiver->on_bytes(ByteView(blob).first(kChunkSizeMin));
+        pass(100ms);
+    }
+    other_asks(own);
+    pass(1s);
+    CHECK(origin.offsets.size() == fetches);
+    CHECK(core.downloads().first_hand().fetcher_of(own) == peer(9));
+    core.downloads().close_stream(reader.id);
+}
+
 TEST_CASE_FIXTURE(LeaseStory, "who is not answered by a fetcher that renews its lease no more takes its place") {
     // All waited until gossip called it dead.
     const Digest own = owned_here();
