@@ -209,6 +209,8 @@ class Download {
     [[nodiscard]] std::optional<NodeId> source_for_reader(Instant now, ChunkIndex head);
     [[nodiscard]] bool has_likelier_giver(Instant now, const NodeId& node, ChunkIndex chunk) const;
     bool take_offer(Instant now, Outbox& out);
+    /// See laggard.h; zero where that is no question: in a swarm, or without a reader.
+    [[nodiscard]] Duration best_for_readers(Instant now) const;
     bool ask_window(Instant now, const std::vector<Choice>& peers, Outbox& out);
     bool ask_next(Instant now, const std::vector<Choice>& peers, Outbox& out);
     /// So many requests may be outstanding in total, as seen from this blob's tau.

@@ -4,6 +4,7 @@
 
 #include "transfer/blob_turns.h"
 #include "transfer/download.h"
+#include "transfer/laggard.h"
 #include "transfer/source_choice.h"
 
 namespace fastreg::transfer {
@@ -43,6 +44,17 @@ bool Download::in_order() const {
 
 bool Download::registry_leads(Instant now) const {
     return upstream_chunks_ > 0 && in_order() && registry_lead_.leads(now, have_.first_missing(), pacing_.tau());
+}
+
+Duration Download::best_for_readers(Instant now) const {
+    Duration best{};
+    if (readers_.empty() || window_ > 0 || !in_order()) return best;
+    for (const auto& [node, neighbour] : swarm_.all()) {
+        const Peer& peer = context_.peer(node);
+        if (!neighbour.answered || neighbour.far || !peer.usable(now) || requests_.stale_at(node)) continue;
+        if (peer.service() > Duration{} && (best == Duration{} || peer.service() < best)) best = peer.service();
+    }
+    return best;
 }
 
 std::optional<Duration> Download::offer_takes() const {
@@ -183,12 +195,14 @@ bool Download::take_offer(Instant now, Outbox& out) {
 
 bool Download::ask_window(Instant now, const std::vector<Choice>& peers, Outbox& out) {
     if (!UrgentWindow::has_room(requests_)) return false;
+    const Duration best = best_for_readers(now);
     for (const ChunkIndex head : heads()) {
         if (registry_leads(now) && head == have_.first_missing()) continue;
         const ChunkPicker::Range window = UrgentWindow::chunks(head, trust_.usable_end(), context_.options);
         for (ChunkIndex chunk = window.first; chunk < window.end; ++chunk) {
             if (!picker_.is_open(chunk)) continue;
             auto with = std::ranges::find_if(peers, [&](const Choice& c) {
+                if (is_laggard(context_.peer(*c.node).service(), best)) return false;
                 return gives(*c.neighbour, chunk) && !(c.neighbour->far && is_left_to_near(now, chunk));
             });
             if (with == peers.end() && chunk == head && swarm_.far_count() > 0 &&
@@ -210,6 +224,7 @@ bool Download::ask_next(Instant now, const std::vector<Choice>& peers, Outbox& o
     const ChunkIndex end = trust_.usable_end();
     const bool ordered = in_order();
     const bool leaves_front = registry_leads(now);
+    const Duration best = best_for_readers(now);
     // Readers of a part come before the rest of the blob.
     std::vector<ChunkPicker::Range> ranges;
     for (const auto& [id, reader] : readers_) {
@@ -220,8 +235,9 @@ bool Download::ask_next(Instant now, const std::vector<Choice>& peers, Outbox& o
     }
     ranges.push_back({0, end});
     for (const ChunkPicker::Range range : ranges) {
-        const bool from_the_end = leaves_front && range.first <= have_.first_missing();
         for (const Choice& choice : peers) {
+            const bool from_the_end = (leaves_front && range.first <= have_.first_missing()) ||
+                                      is_laggard(context_.peer(*choice.node).service(), best);
             const Neighbour& source = *choice.neighbour;
             const bool shared = source.far && zone_share_.fraction() < 1;
             const auto chunk = shared         ? first_of_share(now, source, range)

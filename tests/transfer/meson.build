@@ -19,6 +19,7 @@ test('transfer', executable(
   'jam_test.cc',
   'keepers_test.cc',
   'lag_test.cc',
+  'laggard_test.cc',
   'limit_share_test.cc',
   'many_blobs_test.cc',
   'near_first_test.cc',
