@@ -6,6 +6,7 @@ import os
 import pathlib
 import shutil
 import signal
+import subprocess
 import threading
 import time
 import urllib.parse
@@ -56,6 +57,9 @@ class Fault:
 
     def strike(self):
         raise NotImplementedError
+
+    def ask_nodes(self):
+        """Those that live have ended, and the processors are no longer looked at."""
 
     def happened(self):
         """False for a run that would show nothing."""
@@ -137,6 +141,7 @@ class Fault:
 
     def watch(self, clients):
         """Until those that live have ended; the numbers of the others."""
+        self.clients = clients
         begin = self.began = time.monotonic()
         struck = False
         living = [number for number in range(1, len(clients) + 1) if number not in self.lost]
@@ -212,13 +217,11 @@ class Flap(Cut):
     lost_must_finish = True
 
     def strike(self):
+        if all(self.clients[number - 1].over for number in self.lost):
+            raise NoEffect("who was to be cut off had the blob already")
         super().strike()
         self.back = threading.Thread(target=self.come_back, daemon=True)
         self.back.start()
-
-    def watch(self, clients):
-        self.clients = clients
-        return super().watch(clients)
 
     def come_back(self):
         time.sleep(self.DOWN)
@@ -247,13 +250,12 @@ class Slow(Fault):
         for number in self.lost:
             self.mesh.shape(self.mesh.hosts[number], "eth0", self.mesh.mbit / 100)
 
-    def watch(self, clients):
-        lost = super().watch(clients)
+    def ask_nodes(self):
         end = time.monotonic() + VERDICT
         while True:
             self.called = [word for word in ("slow", "silent") if self.told(word, min(self.lost), self.living())]
             if self.called or time.monotonic() > end:
-                return lost
+                return
             time.sleep(0.2)
 
     def words(self):
@@ -275,6 +277,7 @@ class OfFetcher(Fault):
         return self.nodes[number].status()["bytes"]["in"]["upstream"]
 
     def strike(self):
+        rig.until(lambda: any(self.fetched(number) > had for number, had in self.before.items()), "a node fetches")
         self.lost = {max(self.nodes, key=lambda number: self.fetched(number) - self.before[number])}
         super().strike()
 
@@ -296,7 +299,8 @@ class Full(Fault):
     ROOM_MIB = 24
 
     def chosen(self):
-        self.node = self.nodes[1 + self.mesh.count // 2]
+        self.number = 1 + self.mesh.count // 2
+        self.node = self.nodes[self.number]
         self.node.leave()
         shutil.rmtree(self.node.dir)
         os.mkdir(self.node.dir)
@@ -317,6 +321,22 @@ class Full(Fault):
         del self.node.flags[-2:]
         rig.run("umount", self.node.dir)
         self.node.start()
+
+
+class FullFetcher(Full):
+    """The node that fetches the blob from its registry for all has room for it, until somebody else fills its disk."""
+    ROOM_MIB = 8192
+
+    def begin(self, work):
+        ask_first(self.node, work[self.number - 1][0])
+
+    def strike(self):
+        def shrinks():  # not below what is in use, which grows
+            found = os.statvfs(self.node.dir)
+            size = (found.f_blocks - found.f_bfree) * found.f_frsize + (256 << 10)
+            return subprocess.run(["mount", "-o", f"remount,size={size}", self.node.dir], capture_output=True,
+                                  check=False).returncode == 0
+        rig.until(shrinks, "its disk is full")
 
 
 class Wrong(Fault):
@@ -345,6 +365,12 @@ class Wrong(Fault):
         if self.bad_chunks() > self.before:
             raise RuntimeError("wrong chunks were sent, and their sender was not named")
         return False  # all had the few chunks that it had by then
+
+    def words(self):
+        """A node does not hash what it reads for a client, which does that itself (docs/OPERATIONS.md, "Damage")."""
+        own = self.clients[min(self.lost) - 1]
+        wrong = "wrong bytes" in (own.error or "") or any(get.wrong is not None for get in own.gets)
+        return super().words().rstrip() + ("; its own client was given wrong bytes  " if wrong else "  ")
 
     def undo(self):
         for number in self.lost:
@@ -450,7 +476,7 @@ class MuteFetcher(Mute):
 
     def begin(self, work):
         for number in self.lost:
-            rig.run("curl", "-sSf", "-r", "0-0", "-o", "/dev/null", work[number - 1][0].url, ns=self.nodes[number].ns)
+            ask_first(self.nodes[number], work[number - 1][0])
 
 
 class Trickle(Liar):
@@ -475,6 +501,11 @@ class Liars(Liar):
     def kinds(self):
         # Not the first: with a registry that is the one by which the others join.
         return {2 + i * self.mesh.count // 4: kind for i, kind in enumerate(("forge", "mute", "trickle", "withhold"))}
+
+
+def ask_first(node, blob):
+    """So that it is the one that fetches for all."""
+    rig.run("curl", "-sSf", "-r", "0-0", "-o", "/dev/null", blob.url, ns=node.ns)
 
 
 def renew(node):

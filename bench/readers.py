@@ -12,6 +12,8 @@ import urllib.parse
 
 import rig
 
+IDLE = 5  # seconds that a connection is made ahead at most: a node closes one on which nothing is asked
+
 
 class Get:
     """One blob on one connection."""
@@ -56,7 +58,7 @@ class Reader:
     anew for one whose body was cut."""
 
     def __init__(self, ns, blobs, after, retries=0):
-        self.blobs, self.gets = blobs, {Get(ns, blob) for blob in blobs}
+        self.blobs, self.gets = blobs, {Get(ns, blob) for blob in blobs if after <= IDLE}
         self.ns, self.after, self.retries, self.retried = ns, after, retries, 0
         self.begin = self.end = self.error = None  # seconds from the start; why it did not get all
         self.given_up = False
@@ -81,7 +83,7 @@ def read_all(readers, patience=900):
             for reader in readers:
                 if reader.begin is None and time.monotonic() >= start + reader.after:
                     reader.begin = time.monotonic() - start
-                    for get in reader.gets:
+                    for get in reader.gets or {Get(reader.ns, blob) for blob in reader.blobs}:
                         ask(reader, get)
             for key, _ in selector.select(0.005):
                 reader, get = key.data

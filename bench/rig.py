@@ -217,14 +217,14 @@ def line_of(f):
 
 
 # -- processes, namespaces and servers ------------------------------------------------------------
-def die_with_parent():
-    ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGTERM)
+def die_with_parent(by=signal.SIGTERM):
+    ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, by)
 
 
 def _as_server():
     """All at the same addresses, where the kernel lets us: dozens share the branch predictor of a processor, and each
     would have one of its own in a cluster (docs/decisions/0062)."""
-    die_with_parent()
+    die_with_parent(signal.SIGKILL)  # it may be stopped
     ctypes.CDLL(None).personality(ADDR_NO_RANDOMIZE)
 
 

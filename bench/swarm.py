@@ -24,6 +24,7 @@ import rig
 BURST = "64kb"
 BUSY = 0.70  # above this share of the processors a run tells of the machine, not of the mesh
 NEAR_RATE = 0.985  # of a link's rate; the heads of packets take a hundredth
+FAR_FROM_RATE = 0.95
 WARNINGS = 80  # lines of the logs that a run which fails shows
 
 
@@ -124,6 +125,9 @@ class Swarm:
             best = max(best, self._sample_link(seconds))
             if best * 8 >= NEAR_RATE * self.mbit * 1e6:
                 break
+        if best * 8 < FAR_FROM_RATE * self.mbit * 1e6:
+            print(f"void: a link of {self.mbit} Mbit/s carried {best * 8 / 1e6:.1f}, so the bound is too long; "
+                  "take a lower rate, or end this machine's other work", flush=True)
         return best
 
     def _sample_link(self, seconds):
@@ -183,7 +187,7 @@ class Swarm:
             fault.begin(work)
             retries = fault.retries()
         clients = [readers.Reader(self.hosts[i + 1], blobs, i * stagger, retries) for i, blobs in enumerate(work)]
-        busy = processors()
+        busy, start = processors(), time.monotonic()
         reading = in_background(lambda: readers.read_all(clients))
         lost = fault.watch(clients) if fault else ()
         for number in lost:
@@ -193,6 +197,10 @@ class Swarm:
         if not fault:
             reading.join()
         busy = processors(busy)  # not of the wait for a lost one
+        if stagger:
+            busy = min(1, busy / share_in_use(clients, time.monotonic() - start))
+        if fault:
+            fault.ask_nodes()
         reading.join()
         for number, client in enumerate(clients, 1):
             if client.error and not client.given_up:
@@ -319,6 +327,15 @@ def processors(before=None):
         times = [int(word) for word in f.readline().split()[1:9]]
     now = (sum(times), times[3] + times[4])
     return now if before is None else 1 - (now[1] - before[1]) / max(1, now[0] - before[0])
+
+
+def share_in_use(clients, seconds):
+    """Of so long a run, the share in which any client was reading: the gaps between them would hide busy processors."""
+    used = until = 0
+    for begin, end in sorted((one.begin, one.end or seconds) for one in clients if one.begin is not None):
+        used += max(0, end - max(begin, until))
+        until = max(until, end)
+    return min(1, used / seconds)
 
 
 def quantile(values, share):

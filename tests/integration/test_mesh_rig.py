@@ -14,6 +14,7 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../bench"))
 import partials  # noqa: E402
 import stalls  # noqa: E402
+import swarm  # noqa: E402
 from harness import PATIENCE, check, equal, run_cases, until  # noqa: E402
 
 RIG = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../tools/mesh-rig")
@@ -206,6 +207,16 @@ def test_another_node_goes_on_at_the_registry_when_the_fetcher_is_killed_stopped
         # It waits 2 s for a silent fetcher, and meanwhile nobody has the next chunk.
         stall = int(re.search(r"longest stall (\d+) ms", said)[1])
         check(fault == "fetcher" or stall > 500, f"the rig sees a stall where there is one: {said}")
+
+
+def test_another_node_goes_on_at_the_registry_when_the_disk_of_the_fetcher_fills_up():
+    said = survived("fetcher-full", "--nodes", "4", "--rate", "30", "--size", "12", "--registry", "--at", "0.4")
+    check(int(re.search(r"(\d+) GET", said)[1]) >= 2, f"a successor has asked: {said}")
+
+
+def test_gaps_between_clients_do_not_count_as_idle_processors():
+    clients = [types.SimpleNamespace(begin=begin, end=end) for begin, end in ((0, 2), (1, 3), (9, None), (None, None))]
+    equal(swarm.share_in_use(clients, 10), 0.4, "the share in which a client reads")
 
 
 def test_a_fault_that_comes_too_late_is_no_success():
