@@ -83,8 +83,11 @@ def read_all(readers, patience=900):
             for reader in readers:
                 if reader.begin is None and time.monotonic() >= start + reader.after:
                     reader.begin = time.monotonic() - start
-                    for get in reader.gets or {Get(reader.ns, blob) for blob in reader.blobs}:
-                        ask(reader, get)
+                    try:
+                        for get in reader.gets or {Get(reader.ns, blob) for blob in reader.blobs}:
+                            ask(reader, get)
+                    except OSError as error:  # its node was killed meanwhile
+                        reader.error = str(error)
             for key, _ in selector.select(0.005):
                 reader, get = key.data
                 try:

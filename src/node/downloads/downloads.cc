@@ -75,7 +75,8 @@ Downloads::Downloads(Parts& parts)
                        },
                    .nobody_keeps = [this](const Digest& digest) { pass_from_outside(digest); },
                    .fetched_by_other = [this](const Digest& digest) { watch_members(digest); },
-                   .waits_for_readers = [this](const Digest& digest) { return waits_for_readers(digest); }}),
+                   .waits_for_readers = [this](const Digest& digest) { return waits_for_readers(digest); },
+                   .read_up_to = [this](const Digest& digest) { return read_up_to(digest); }}),
       open_files_(parts.options.open_blobs) {}
 
 Downloads::Ticket Downloads::acquire(const Digest& digest, std::optional<std::uint64_t> size, bool as_home,

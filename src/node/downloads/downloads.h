@@ -252,6 +252,7 @@ class Downloads {
     void begin_passing(const Digest& digest, Download& download, const Error& why);
     void end_passing_if_unread(const Digest& digest);
     [[nodiscard]] bool waits_for_readers(const Digest& digest) const;
+    [[nodiscard]] std::uint64_t read_up_to(const Digest& digest) const;
     void pass_from_outside(const Digest& digest);
     void turn_to_members(StreamId id);
     /// What one such reader is told.

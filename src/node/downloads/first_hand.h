@@ -33,6 +33,8 @@ class FirstHand {
         std::function<void(const Digest&)> fetched_by_other;
         /// Of one that passes through: no reader has taken all that is here, so that nothing more need come.
         std::function<bool(const Digest&)> waits_for_readers;
+        /// And where the last of its readers ends: all before that has to come, to be checked.
+        std::function<std::uint64_t(const Digest&)> read_up_to;
     };
     FirstHand(Parts& parts, Events events);
     ~FirstHand();

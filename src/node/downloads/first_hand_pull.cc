@@ -249,7 +249,8 @@ void FirstHand::Pull::refuse(const Error& error) {
     granted = false;
     refused_ = true;
     if (beside) {
-        const bool failed = error.code == Errc::unavailable || error.code == Errc::network;
+        const bool failed = error.code == Errc::unavailable || error.code == Errc::network ||
+                            error.code == Errc::timeout || error.code == Errc::protocol;
         beside_pause_ = failed ? std::clamp<Duration>(beside_pause_ * 2, kBesideSoon, kBesideAgain) : kBesideAgain;
         wake = parts_.now() + beside_pause_;
         return;

@@ -129,6 +129,14 @@ bool Downloads::waits_for_readers(const Digest& digest) const {
     });
 }
 
+std::uint64_t Downloads::read_up_to(const Digest& digest) const {
+    std::uint64_t end = 0;
+    for (const auto& [id, stream] : streams_) {
+        if (stream.digest == digest) end = std::max(end, stream.end);
+    }
+    return end;
+}
+
 /// No member has it or fetches it: each of its readers gets it from the registry, by a request of its own.
 void Downloads::pass_from_outside(const Digest& digest) {
     const auto at = downloads_.find(digest);
