@@ -146,8 +146,10 @@ class Fault:
         struck = False
         living = [number for number in range(1, len(clients) + 1) if number not in self.lost]
 
-        def received():
-            return {number: self.received(number) for number in living}
+        before = {number: self.received(number) for number in living}
+
+        def received():  # who has yet to ask does not stand still, whatever else it was sent
+            return {number: before[number] if clients[number - 1].begin is None else self.received(number) for number in living}
         self.stalls, over = stalls.Stalls(begin, received()), set()
         while not over.issuperset(living):
             time.sleep(0.05)
