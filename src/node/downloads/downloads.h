@@ -254,7 +254,7 @@ class Downloads {
     [[nodiscard]] bool waits_for_readers(const Digest& digest) const;
     [[nodiscard]] std::uint64_t read_up_to(const Digest& digest) const;
     void pass_from_outside(const Digest& digest);
-    void turn_to_members(StreamId id);
+    void turn_to_members_if_due(StreamId id);
     /// What one such reader is told.
     void on_passage(StreamId id, const store::Partial* partial, std::uint64_t ready,
                     const std::optional<Error>& failed);

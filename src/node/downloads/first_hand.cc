@@ -14,9 +14,10 @@ namespace {
 constexpr Duration kLeaseAgain = 300ms;  // while it fetches; a lease lives 10 s, and 700 ms when the link broke
 constexpr Duration kWaitForOther = 1s;   // another node fetches: how long without a new chunk before it is asked again
 constexpr Duration kGivenBack = 100ms;   // the one that fetches has stopped: when its lease is free
-constexpr Duration kOthersFirst = 300ms;  // a node without room waits for one with room to take the lease
-constexpr std::uint64_t kWorthOneFetch = 8U << 20U;  // bytes that it would fetch
 constexpr Duration kLeaseFreed = 750ms;  // the link to the one that fetches broke: when its lease is free if it died
+/// A node without room waits so long for one with room to take the lease, where it would fetch so many bytes.
+constexpr Duration kOthersFirst = 300ms;
+constexpr std::uint64_t kOthersFirstFrom = 8U << 20U;
 /// Before the holder of a lease is given up, whatever its owner says; or what a large chunk takes on a slow line.
 constexpr Duration kTrustOther = 15s;         // the lease of one that died is free after 10
 constexpr std::uint64_t kSlowLine = 100'000;  // bytes a second
@@ -74,7 +75,7 @@ void FirstHand::nobody_has(const Digest& digest, std::shared_ptr<store::Partial>
 
 /// What this node fetches without room reaches nobody else, and would take half of the registry's line from all.
 bool FirstHand::lets_others_first(const Digest& digest, Pull& pull) {
-    if (parts_.gossip.counts().alive == 0 || events_.read_up_to(digest) < kWorthOneFetch) return false;
+    if (parts_.gossip.counts().alive == 0 || events_.read_up_to(digest) < kOthersFirstFrom) return false;
     if (std::exchange(pull.granted, false)) pull.give_back_lease();
     pull.wake = pull.others_first_until = parts_.now() + kOthersFirst;
     return true;

@@ -12,7 +12,7 @@ constexpr std::size_t kFetchesMax = 24;  // at once; the next ones wait for thei
 constexpr Duration kTurn = 1s;
 constexpr Duration kMissingLives = 3s;  // who has just pushed it there waits no longer
 constexpr Duration kBesideAgain = 60s;  // a registry that refused what members have is asked again
-constexpr Duration kBesideSoon = 2s;    // the same, doubling, where it has only failed
+constexpr Duration kBesideFirst = 2s;   // the same, doubling, where it has only failed
 constexpr std::uint64_t kTellingBytes = 4 << 20;  // fewer say little of a registry's speed
 constexpr std::uint64_t kTellingChunks = 4;       // and of whether it helps members
 /// Of who has no byte yet: then its client is told to come again. While the others get on it waits longer.
@@ -251,7 +251,7 @@ void FirstHand::Pull::refuse(const Error& error) {
     if (beside) {
         const bool failed = error.code == Errc::unavailable || error.code == Errc::network ||
                             error.code == Errc::timeout || error.code == Errc::protocol;
-        beside_pause_ = failed ? std::clamp<Duration>(beside_pause_ * 2, kBesideSoon, kBesideAgain) : kBesideAgain;
+        beside_pause_ = failed ? std::clamp<Duration>(beside_pause_ * 2, kBesideFirst, kBesideAgain) : kBesideAgain;
         wake = parts_.now() + beside_pause_;
         return;
     }

@@ -180,7 +180,7 @@ void Downloads::on_passage(StreamId id,
         // In the middle of a body, once: members may have the blob by now.
         if (at->second.begun && failed->code != Errc::corrupt && !at->second.registry_failed) {
             at->second.registry_failed = failed;
-            return turn_to_members(id);
+            return turn_to_members_if_due(id);
         }
         const auto stream = take_stream(id);
         return stream->on_news({nullptr, stream->ready, false, *failed});
@@ -191,7 +191,7 @@ void Downloads::on_passage(StreamId id,
 }
 
 /// Not before its client has read what came from the registry: the next news is of another file.
-void Downloads::turn_to_members(StreamId id) {
+void Downloads::turn_to_members_if_due(StreamId id) {
     const auto at = streams_.find(id);
     if (at == streams_.end()) return;
     Stream& stream = at->second;

@@ -51,7 +51,7 @@ void Downloads::move_stream(StreamId id, std::uint64_t offset) {
     parts_.transfer.move_reader(parts_.now(), stream.digest, id, offset, parts_.transfer_out);
     stream.taken = std::max(stream.taken, offset);
     first_hand_.move_reader(id, offset);
-    turn_to_members(id);
+    turn_to_members_if_due(id);
     parts_.drain();
 }
 

@@ -1,0 +1,62 @@
+// A node that fetches from outside, and the lease by which it does. No other owner answers, so the node is its own in
+// the end; the test speaks for another one that asks it.
+#pragma once
+
+#include "base/hash.h"
+#include "tests/node/downloads/outside_rig.h"
+#include "tests/store/rig.h"
+
+namespace fastreg::node::test {
+
+struct LeaseStory : Puller {
+    void other_asks(const Digest& subject, directory::Terms terms = {}) {
+        meet(core, 9, ++epoch);  // it answers no ping
+        const wire::LeaseAsk ask{.request = 1, .subject = subject, .terms = terms};
+        core.on_frame(peer(9), wire::Purpose::directory, wire::encode(ask));
+    }
+    void other_has_first_chunk() {
+        wire::Map map{digest, blob.size(), false, false, true, ChunkMap(ChunkGrid(blob.size()).count()), {}};
+        map.chunks.set(0);
+        core.on_transfer(peer(9), wire::Interest{digest, map.size, 1});
+        core.on_transfer(peer(9), map);
+        core.on_transfer(peer(9), wire::ChainPage{digest, map.size, 0, Bytes(32)});
+    }
+    /// With the other one a member, a subject of which this node is the first owner: no deputy answers.
+    Digest owned_here() {
+        meet(core, 9);
+        Digest own = digest;
+        while (core.directory().owners(own).front() == peer(9)) own = digest_of(HashAlg::sha256, as_bytes(own.str()));
+        return own;
+    }
+    void member_gives_chunk(const Digest& of) {
+        disk.store->open_partial(of, blob.size(), [&](auto partial) {
+            const ChunkIndex next = (*partial)->map().first_missing();
+            const auto landing = store::ChunkLanding::first_hand(*partial, next, (*partial)->link_before(next));
+            disk.store->land(*landing, 0, store::make_block(ByteView(blob).first(kChunkSizeMin)), {}, [](auto) {});
+        });
+    }
+    /// What the node asked other owners for in the next second.
+    std::vector<directory::Terms> renewals(bool bytes_come) {
+        net.sent.clear();
+        for (int i = 0; i < 10; ++i) {
+            if (bytes_come) (void)origin.receiver->on_skipped(1'000);
+            pass(100ms);
+        }
+        return asked();
+    }
+    [[nodiscard]] std::vector<directory::Terms> asked() const {
+        std::vector<directory::Terms> all;
+        for (const auto& [to, frame] : net.sent) {
+            const auto message = wire::decode_directory(frame);
+            const auto* ask = message ? std::get_if<wire::LeaseAsk>(&*message) : nullptr;
+            if (ask != nullptr) all.push_back(ask->terms);
+        }
+        REQUIRE_FALSE(all.empty());
+        return all;
+    }
+    BootEpoch epoch = 0;
+    const Bytes blob = pattern(3'000'000);
+    const Digest digest = digest_of(HashAlg::sha256, blob);
+};
+
+}  // namespace fastreg::node::test
