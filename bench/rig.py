@@ -41,6 +41,15 @@ def load():
     return round(os.getloadavg()[0], 2)
 
 
+def whole_number(least):
+    """The type of a flag."""
+    def number(text):
+        if int(text) < least:
+            raise argparse.ArgumentTypeError(f"must be {least} or more")
+        return int(text)
+    return number
+
+
 def arguments(about, rounds=9, parts=(), **numbers):
     """--rounds and --full, the same for every benchmark, a flag for each of `numbers`, which are the defaults, and
     --parts for one that has some."""
@@ -48,7 +57,7 @@ def arguments(about, rounds=9, parts=(), **numbers):
     if parts:
         parser.add_argument("--parts", nargs="+", choices=parts, default=parts)
     for name, default in {"rounds": rounds, **numbers}.items():
-        parser.add_argument(f"--{name}", type=int, default=default)
+        parser.add_argument(f"--{name}", type=whole_number(min(default, 1)), default=default)
     parser.add_argument("--full", action="store_true", help="the full sizes of the target, where they take minutes")
     return parser.parse_args()
 
@@ -78,7 +87,10 @@ def program(name):
 
 def simulate(name, *words):
     """The figures of one run of such a program; its progress goes to our stderr."""
-    return json.loads(subprocess.run([program(name), *map(str, words)], stdout=subprocess.PIPE, check=True).stdout)
+    done = subprocess.run([program(name), *map(str, words)], stdout=subprocess.PIPE, check=False)
+    if done.returncode != 0:
+        raise SystemExit(f"{name} {' '.join(map(str, words))}: ended with {done.returncode}")
+    return json.loads(done.stdout)
 
 
 def reached(seconds):

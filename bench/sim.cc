@@ -64,6 +64,8 @@ class Sim {
         const Instant from = world_.now;
         const auto found = phases_.find(phase);
         if (found == phases_.end()) fail("no phase '" + phase + "'");
+        const bool makes_mesh = phase == "assemble" || phase == "start";
+        if (makes_mesh != world_.nodes.empty()) fail("the first phase, and no other, is 'assemble' or 'start'");
         phase_ = phase;
         (this->*found->second)();
         const double took = std::chrono::duration<double>(std::chrono::steady_clock::now() - begin).count();
@@ -188,7 +190,7 @@ class Sim {
         return percentile(values, 1);
     }
 
-    /// 100 hosts vanish, one every three seconds (30, one a second): until 99 % of the others take each for dead.
+    /// 100 hosts or a tenth vanish, one every 3 s (30, one a second): until 99 % of the others take each for dead.
     void crash() {
         struct Victim {
             Instant at;
@@ -206,7 +208,7 @@ class Sim {
             if (victim.most < 0 && static_cast<double>(victim.seen) >= limit_of(0.99)) victim.most = after;
         };
         const std::uint64_t false_before = world_.counters.false_deaths;
-        while (victims.size() < (big() ? 30U : 100U)) {
+        while (victims.size() < std::min<std::size_t>(big() ? 30 : 100, setup_.count / 10)) {
             const auto n = static_cast<Index>(kSeeds + world_.rng().below(setup_.count - kSeeds));
             if (!world_.nodes[n].up) continue;
             victims[n].at = world_.now;
@@ -315,7 +317,7 @@ class Sim {
 
     /// A hundredth of the nodes is cut off for a minute.
     void rack() {
-        const auto rest = static_cast<Index>(world_.nodes.size() - world_.nodes.size() / 100);
+        const auto rest = static_cast<Index>(world_.nodes.size() - std::max(world_.nodes.size() / 100, 1UL));
         world_.split([&](Index n) { return n < rest ? 1 : 2; });
         world_.run(60s);
         put("dead_share", static_cast<double>(world_.nodes[0].core->counts().dead) /
@@ -454,6 +456,7 @@ int main(int count, char** words) {
             setup.minutes = std::stod(value());
         } else if (word == "--loss") {
             setup.loss = value();
+            if (setup.loss != "none" && setup.loss != "tcp" && setup.loss != "frames") fail("--loss none|tcp|frames");
         } else {
             phases.push_back(word);
         }

@@ -25,6 +25,8 @@ namespace {
 constexpr std::size_t kMoments = 100;  // over 1.25 times the blob's own time
 constexpr std::size_t kParts = 100;    // of the blob
 constexpr std::size_t kRack = 40;      // nodes, 100 us from each other
+constexpr std::size_t kNodesMax = 65'535;          // the model has two bytes for a node's number,
+constexpr std::uint64_t kSizeMax = 128ULL << 30U;  // and for a chunk's
 
 void print_list(const char* name, const std::vector<double>& values, const char* behind) {
     std::printf("\"%s\": [", name);
@@ -77,8 +79,13 @@ int main(int argc, char** argv) {
     }
     SimOptions options;
     options.nodes = std::strtoul(argv[1], nullptr, 10);
-    const ChunkGrid grid(std::strtoull(argv[2], nullptr, 10));
+    const std::uint64_t size = std::strtoull(argv[2], nullptr, 10);
     const double speed = std::strtod(argv[3], nullptr);
+    if (options.nodes < 1 || options.nodes > kNodesMax || size < 1 || size > kSizeMax || !(speed >= 1)) {
+        std::fprintf(stderr, "spread: 1 to %zu nodes, a blob of 1 byte to 128 GiB, and a speed above 0\n", kNodesMax);
+        return 2;
+    }
+    const ChunkGrid grid(size);
     options.chunks = grid.count();
     options.chunk_bytes = grid.chunk_size();
     options.blob_time = Duration(static_cast<std::int64_t>(static_cast<double>(grid.blob_size()) / speed * 1e9));
@@ -92,7 +99,10 @@ int main(int argc, char** argv) {
     options.rtt = std::chrono::microseconds(std::strtol(argv[4], nullptr, 10));
     options.seed = std::strtoul(argv[5], nullptr, 10);
     if (conditions.contains("registry") || conditions.contains("fetcher")) options.registry = 1;
-    if (conditions.contains("zones") || conditions.contains("thin")) options.zones = 2;
+    if (conditions.contains("zones") || conditions.contains("thin")) {
+        options.zones = 2;
+        options.rack = std::min(kRack, (options.nodes + 2) / 2);  // or the second one would be empty
+    }
     options.zone_link = conditions.contains("thin") ? 0.5 : 4;
     SwarmSim sim(options);
     if (conditions.contains("fetcher")) sim.fault(0).dies = sim.now() + options.blob_time * 3 / 10;
@@ -102,11 +112,13 @@ int main(int argc, char** argv) {
     const Duration whole_run = options.blob_time * (options.chunks + start_takes) / options.chunks;
     std::vector<std::size_t> honest;  // and alive to the end
     std::set<NodeId> liars;
+    std::size_t with_wrong_bytes = 0;
     for (std::size_t node = 1; node <= options.nodes; ++node) {
         const Duration after = whole_run * static_cast<std::int64_t>(moments.below(1000)) / 1000;
         const Fault& fault = sim.fault(node) = fault_of(conditions, node, sim.now(), after);
         fault.forged_chain ? sim.make_complete(node) : sim.add_reader(node);
-        if (fault.bad_chunks || fault.forged_chain || fault.silent || fault.trickles || fault.withholds_last) {
+        if (fault.gives_wrong_bytes()) ++with_wrong_bytes;
+        if (fault.lies()) {
             liars.insert(sim.id(node));
         } else if (!fault.dies && !fault.stops) {
             honest.push_back(node);
@@ -140,7 +152,7 @@ int main(int argc, char** argv) {
         return parts.size() == kMoments;
     };
     const auto real = std::chrono::steady_clock::now();
-    sim.run(options.blob_time * 10);
+    sim.run(options.blob_time * 10 + 60s);
     while (parts.size() < kMoments) look();
     if (watched) std::fprintf(stderr, "\n");
 
@@ -161,7 +173,7 @@ int main(int argc, char** argv) {
                 std::chrono::duration<double>(std::chrono::steady_clock::now() - real).count());
     std::printf("\"liars_named\": %zu, \"honest_named\": %zu, \"crossed\": %.3f, \"stall_s\": %.3f,\n",
                 liars_named.size(), honest_named.size(), sim.crossed(), seconds_of(stall));
-    std::printf("\"first_payload_s\": %.3f,\n", seconds_of(first_payload));
+    std::printf("\"with_wrong_bytes\": %zu, \"first_payload_s\": %.3f,\n", with_wrong_bytes, seconds_of(first_payload));
     // One at a hundredth is silent at times, and may be called so.
     std::erase_if(honest, [&](std::size_t node) { return sim.fault(node).uplink < 0.5; });
     if (!sim.fault(0).dies) honest.push_back(0);

@@ -37,6 +37,20 @@ def test_half_a_link_between_two_zones_doubles_the_time():
     check(found["crossed"] >= 1 and max(found["took_s"]) >= 2 * SIZE / SPEED, f"{found['crossed']}, {found['took_s']}")
 
 
+def test_a_cancelled_chunk_does_not_hold_up_the_next_one_in_its_socket():
+    """The sender was never told that it had gone, refused that node from then on, and was called silent."""
+    equal(swarm.simulated(16, 16 * rig.MIB, 1_250_000, 3, ["fetcher"])["honest_called_silent"], 0, "honest nodes")
+
+
+def test_simulated_fan_outs_of_any_size_come_to_their_end():
+    for nodes, size, conditions in ((32, 1000, []), (3, 10_000_000_000, []), (11, 8 * rig.MIB, ["fetcher", "liars"])):
+        equal(swarm.simulated(nodes, size, SPEED, 1, conditions)["unfinished"], 0, f"{nodes} nodes, {size} bytes")
+    check(swarm.simulated(8, SIZE, SPEED, 1, ["zones"])["crossed"] >= 1, "eight nodes are in two zones, too")
+    runs = result_of("spread_faults", "--parts", "large", "--nodes", "10")["runs"]
+    equal(runs["nodes that did not finish"], [0, 0], "of ten")
+    equal(rig.simulate("sim", "--nodes", 20, "assemble", "crash", "rack")["crash.victims"], 2, "of twenty")
+
+
 def test_the_picture_has_every_node_and_ends_with_the_whole_blob_everywhere():
     with tempfile.NamedTemporaryFile(suffix=".svg") as file:
         result_of("spread", "--nodes", "20", "--plot", file.name)

@@ -14,10 +14,16 @@ constexpr unsigned kWindow = 4;  // quanta, and what fills the way there and bac
 constexpr std::size_t kNearMembersTold = 200;  // who is unknown is near, too: that halves the memory of 10,000
 constexpr std::size_t kWholeForSure = 8;       // of the 50 in a look-up, as directory/mesh.cc has it
 constexpr std::size_t kSampled = 512;          // downloaders that an owner keeps, as directory/ledger.cc has it
+
+/// Of the least chunks where that gives so many, else of the largest.
+ChunkGrid grid_of(std::uint64_t chunks) {
+    const ChunkGrid least(chunks * kChunkSizeMin);
+    return least.count() == chunks ? least : ChunkGrid(chunks * kChunkSizeMax);
+}
 }  // namespace
 
 SwarmSim::SwarmSim(SimOptions options)
-    : options_(options), grid_(std::uint64_t{options.chunks} * kChunkSizeMin), rng_(options.seed),
+    : options_(options), grid_(grid_of(options.chunks)), rng_(options.seed),
       zone_link_free_(options.zones), in_mesh_since_(options.chunks, Instant::never()) {
     FR_ASSERT(grid_.count() == options.chunks);
     const double quantum = seconds_of(options_.blob_time) / options_.chunks / kQuanta;
@@ -126,10 +132,7 @@ void SwarmSim::kill(std::size_t n) {
             const auto has_it = [&](const auto& node) { return !node->dead && node->have.has(i); };
             if (std::ranges::none_of(nodes_, has_it)) in_mesh_since_[i] = Instant::never();
         }
-        at(now_ + options_.take_over, [this] {
-            ++fetcher_;
-            fetch_from_registry(fetcher_, nodes_[fetcher_]->have.first_missing());
-        });
+        at(now_ + options_.take_over, [this] { choose_next_fetcher(); });
     }
     nodes_[n]->killed = true;
     for (std::size_t other = 0; other < nodes_.size(); ++other) {
@@ -189,12 +192,27 @@ void SwarmSim::step() {
     run();
 }
 
+/// One that is honest: how others get past a fetcher that lies is not the transfer core's matter (node/downloads).
+void SwarmSim::choose_next_fetcher() {
+    const auto fits = [&](const Node& node) {
+        return !node.dead && !node.fault.lies() && !node.fault.stops && node.core->downloading(digest_);
+    };
+    while (++fetcher_ < nodes_.size()) {
+        if (fits(*nodes_[fetcher_])) return fetch_from_registry(fetcher_, nodes_[fetcher_]->have.first_missing());
+    }
+}
+
 void SwarmSim::fetch_from_registry(std::size_t n, ChunkIndex chunk) {
     const double takes = seconds_of(options_.blob_time) / options_.chunks / options_.registry;
     at(now_ + Duration(static_cast<std::int64_t>(takes * 1e9)), [this, n, chunk] {
         Node& me = *nodes_[n];
         if (me.dead || me.complete) return;
         note_payload(me);
+        if (!me.forged.empty()) {  // as node/downloads/first_hand_pull.cc, when the registry refutes the members
+            me.core->start_anew_alone(now_, digest_, me.out);
+            drain(n);
+            return fetch_from_registry(n, 0);
+        }
         in_mesh_since_[chunk] = std::min(in_mesh_since_[chunk], now_);
         me.core->on_first_hand(now_, digest_, chunk, grid_.is_last(chunk) ? Bytes{} : link(0, chunk + 1), me.out);
         drain(n);
@@ -300,10 +318,7 @@ void SwarmSim::handle(std::size_t n, Action& action) {
     } else if (auto* serve = std::get_if<ServeChunk>(&action)) {
         start_flow(n, *serve);
     } else if (auto* stop = std::get_if<CancelServe>(&action)) {
-        for (const auto& flow : node.flows) {
-            if (flow->to == index_of(stop->to) && flow->request == stop->request) flow->cancelled = true;
-        }
-        pump_uplink(n);
+        stop_flow(n, *stop);
     } else if (std::holds_alternative<LookUp>(action)) {
         at(now_ + options_.rtt, [this, n] {
             Node& me = *nodes_[n];

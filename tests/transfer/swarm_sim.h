@@ -39,7 +39,7 @@ struct SimOptions {
     std::uint64_t socket_buffer = 0;  // bytes, of chunks of kChunkSizeMin
     bool names_downloaders = true;  // the directory does, besides complete holders
     /// Not 0: node 0 has nothing at first, and gets the blob in order from a registry, at so many times the line rate.
-    /// Should it die, the next node goes on after `take_over`.
+    /// Should it die, the next honest node goes on after `take_over`.
     double registry = 0;
     Duration take_over = 700ms;  // directory::Options::renewed_after_link
     /// Racks, or nodes where there are none, are in them by turns. What leaves a zone takes one link of `zone_link`
@@ -66,6 +66,8 @@ struct Fault {
     std::optional<Instant> disk_full;  // from then on the blob passes through to its reader
     Duration late{};                   // it begins so much later than the others
     ChunkIndex has_first = 0;          // chunks that it has when it begins
+    [[nodiscard]] bool gives_wrong_bytes() const { return bad_chunks || forged_chain; }
+    [[nodiscard]] bool lies() const { return gives_wrong_bytes() || silent || trickles || withholds_last; }
 };
 
 class SwarmSim {
@@ -147,6 +149,7 @@ class SwarmSim {
     };
     void at(Instant when, std::function<void()> what);
     void break_link(std::size_t n, std::size_t to);
+    void choose_next_fetcher();
     void fetch_from_registry(std::size_t n, ChunkIndex chunk);
     void pass_on(std::size_t n);
     /// Since when another node has a chunk that this one lacks.
@@ -162,6 +165,7 @@ class SwarmSim {
     [[nodiscard]] Instant carry(std::size_t from, std::size_t to, Duration quantum);
     [[nodiscard]] Duration round_trip(std::size_t a, std::size_t b) const;
     void start_flow(std::size_t from, const ServeChunk& serve);
+    void stop_flow(std::size_t from, const CancelServe& stop);
     void fill_socket(std::size_t n, std::size_t to);
     [[nodiscard]] static bool first_of_its_socket(const Node& node, const Flow& flow);
     void trickle(std::size_t to, std::size_t from, RequestId request);

@@ -89,14 +89,27 @@ void SwarmSim::start_flow(std::size_t from, const ServeChunk& serve) {
     pump_uplink(from);
 }
 
+void SwarmSim::stop_flow(std::size_t from, const CancelServe& stop) {
+    const std::size_t to = index_of(stop.to);
+    for (const auto& flow : nodes_[from]->flows) {
+        if (flow->to == to && flow->request == stop.request) flow->cancelled = true;
+    }
+    std::erase_if(nodes_[from]->flows, [](const auto& flow) { return flow->cancelled; });
+    fill_socket(from, to);
+    pump_uplink(from);
+}
+
 void SwarmSim::fill_socket(std::size_t n, std::size_t to) {
+    if (options_.socket_buffer == 0) return;
+    constexpr std::uint64_t kQuantum = kChunkSizeMin / kQuanta;
     std::uint64_t held = 0;
     for (const auto& flow : nodes_[n]->flows) {
-        if (flow->to == to) held += (flow->written - flow->sent) * flow->length / kQuanta;
+        FR_ASSERT(flow->sent <= flow->written);
+        if (flow->to == to) held += (flow->written - flow->sent) * kQuantum;
     }
     for (const auto& flow : nodes_[n]->flows) {
         if (flow->to != to) continue;
-        for (; flow->written < kQuanta && held < options_.socket_buffer; held += flow->length / kQuanta) {
+        for (; flow->written < kQuanta && held < options_.socket_buffer; held += kQuantum) {
             if (++flow->written < kQuanta) continue;
             at(now_, [this, n, flow] {
                 if (flow->cancelled) return;
@@ -140,7 +153,7 @@ bool SwarmSim::has_turn(const Node& node, const Flow& flow) const {
 
 void SwarmSim::pump_uplink(std::size_t n) {
     Node& node = *nodes_[n];
-    std::erase_if(node.flows, [](const auto& flow) { return flow->cancelled || flow->sent == kQuanta; });
+    std::erase_if(node.flows, [](const auto& flow) { return flow->sent == kQuanta; });
     if (node.uplink_busy || node.dead || node.flows.empty()) return;
     std::shared_ptr<Flow> next;
     for (std::size_t i = 0; i < node.flows.size() && !next; ++i) {
@@ -163,7 +176,7 @@ void SwarmSim::pump_uplink(std::size_t n) {
     at(now_ + upload, [this, n, next, quantum] {
         Node& me = *nodes_[n];
         me.uplink_busy = false;
-        if (options_.socket_buffer > 0) fill_socket(n, next->to);
+        fill_socket(n, next->to);
         if (options_.socket_buffer == 0 && next->sent == kQuanta && !next->cancelled) {
             me.core->on_served(now_, id(next->to), next->request, true, me.out);
             drain(n);
