@@ -41,9 +41,10 @@ class Directory {
     void cancel(LookupId id);
 
     /// May this node fetch `subject` from outside the mesh? Ends in exactly one LeaseSaid, often before this returns;
-    /// within owner_timeout * 3 at the latest. One of all that ask may; it asks again while it fetches, well within
-    /// lease_lifetime, and gives the right back when the fetch has ended. `subject` is a blob, or a hash of what has no
-    /// digest yet; `terms` say which chunks of a blob, by whose right, and whether the fetch gets on.
+    /// within owner_timeout * 3 at the latest (confirm_timeout more for a lease without a fence). One of all that ask
+    /// may; it asks again while it fetches, well within lease_lifetime, and gives the right back when the fetch has
+    /// ended. `subject` is a blob, or a hash of what has no digest yet; `terms` say which chunks of a blob, by whose
+    /// right, and whether the fetch gets on.
     void ask_lease(Instant now, LookupId id, const Digest& subject, const Terms& terms, Outbox& out);
     /// This node's part of what all who use `subject` share, such as the rate of a registry: for share_lifetime from
     /// now on, and to be asked for again well within it. Ends like ask_lease(), and is given back like a lease. 0: the

@@ -27,7 +27,10 @@ bool Leases::ask_next(Instant now, Question& question, Outbox& out) {
     question.asked.push_back(question.to_ask.front());
     question.pending.push_back(question.to_ask.front());
     question.to_ask.erase(question.to_ask.begin());
-    question.next_at = now + mesh_.table.in_a_crowd(mesh_.options.owner_timeout);
+    // It loses nothing by waiting, and the first owner alone knows whether another one fetches, too.
+    const bool confirms = question.ask.terms.holds && question.ask.terms.fence == 0 && question.asked.size() == 1;
+    const Duration usual = mesh_.table.in_a_crowd(mesh_.options.owner_timeout);
+    question.next_at = now + (confirms ? std::max(usual, mesh_.options.confirm_timeout) : usual);
     out.emplace_back(Send{question.asked.back(), question.ask});
     return false;
 }

@@ -36,6 +36,7 @@ struct Holder {
 struct Options {
     Duration batch_delay = 100ms;         // at most this long before an owner is told; homes at once
     Duration owner_timeout = 200ms;       // then the next owner is asked; longer with over 500 members
+    Duration confirm_timeout = 1s;        // the same for who fetches already, by a deputy's grant
     Duration retry_delay = 1s;            // of announcements, comparisons and copies
     Duration summary_interval = 600s;     // comparisons with unchanged owners; jittered by half
     Duration asker_lifetime = 60s;        // of an asker that registered itself by a look-up only

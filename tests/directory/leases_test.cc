@@ -113,6 +113,26 @@ TEST_CASE("an owner that is down costs a moment; without any the asker fetches")
     CHECK(millis_of(net.now - begin) <= 900);
 }
 
+TEST_CASE("who fetches by a deputy's grant waits longer for the owner, who may know of another fetcher") {
+    // Behind the owner's full uplink every answer came too late, and two nodes fetched for seconds.
+    Net net(4);
+    for (std::uint64_t n = 0; n < 6; ++n) net.start(n);
+    net.run_for(3s);
+    const auto owners = net.at(0).core->owners(blob(1));
+    std::uint64_t asker = 0;
+    while (std::ranges::count(owners, node_id(asker)) != 0) ++asker;
+    net.silent.insert(owners[0]);
+    const auto waits = [&](const Terms& terms) {
+        const auto begin = net.now;
+        CHECK(net.ask_lease(asker, blob(1), terms).by_deputy);
+        return millis_of(net.now - begin);
+    };
+    const auto confirming = waits({.holds = true});
+    CHECK(confirming >= 1000);
+    CHECK(confirming + 300 < millis_of(Options{}.renewal_overdue));  // or the deputy would take it for one that hangs
+    CHECK(waits({.fence = 1, .holds = true}) <= 220);
+}
+
 TEST_CASE("what outside said to one is an answer for all, for as long as it was told") {
     Net net(5);
     for (std::uint64_t n = 0; n < 6; ++n) net.start(n);
