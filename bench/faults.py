@@ -170,8 +170,16 @@ class Fault:
     def words(self):
         worst, behind = max(self.stalls.longest.values()), max(self.stalls.behind.values())
         again = f"; {self.retried} asked again" if self.retried else ""
+        wronged = f"; SOUND NODES CALLED {', '.join(words)}" if (words := self.said_of_the_sound()) else ""
         return (f"{type(self).__name__.lower()} {len(self.lost)}; all had begun after {self.stalls.first * 1000:.0f} ms; "
-                f"longest stall {worst * 1000:.0f} ms, {behind * 1000:.0f} while another was ahead{again}  ")
+                f"longest stall {worst * 1000:.0f} ms, {behind * 1000:.0f} while another was ahead{again}{wronged}  ")
+
+    def said_of_the_sound(self):
+        """In `fastreg peers`, of nodes that the fault has spared. No reason to fail: busy processors do make them slow."""
+        sound = {node.status()["node_id"] for node in self.living()}
+        witnesses = self.nodes.values() if self.lost_must_finish else self.living()
+        rows = [peer for node in witnesses for peer in node.peers() if peer["node_id"] in sound]
+        return [word for word in ("quarantined", "silent") if any(peer[word] for peer in rows)]
 
 
 class Kill(Fault):
@@ -481,6 +489,11 @@ class MuteFetcher(Mute):
             ask_first(self.nodes[number], work[number - 1][0])
 
 
+class Deaf(Liar):
+    """One node has the blob, accepts connections for chunks, and does not even answer the handshake."""
+    with_a_copy = ("deaf",)
+
+
 class Trickle(Liar):
     """One node sends a byte every 300 ms."""
 
@@ -520,7 +533,8 @@ def renew(node):
 
 ALL = {"kill": Kill, "stop": Stop, "cut": Cut, "slow": Slow, "full": Full, "wrong": Wrong, "liars": Liars}
 TRANSIENT = {"flap": Flap}
-SINGLE_LIARS = {"mute": Mute, "trickle": Trickle, "withhold": Withhold, "forge": Forge, "fetcher-mute": MuteFetcher}
+SINGLE_LIARS = {"mute": Mute, "deaf": Deaf, "trickle": Trickle, "withhold": Withhold, "forge": Forge,
+                "fetcher-mute": MuteFetcher}
 # Where the source is a registry.
 OF_A_REGISTRY = {"fetcher": Fetcher, "fetcher-stop": StoppedFetcher, "fetcher-cut": CutFetcher}
 OF_COPIES = ("kill", "stop", "cut", "slow")  # that can befall a node which has the blob from the start

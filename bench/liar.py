@@ -5,6 +5,7 @@
 The node listens at PORT of its loopback. It proves the cluster key itself, and tells truly what it has. KIND:
 
     mute       takes requests for chunks, and sends nothing
+    deaf       takes connections, and says nothing at all
     trickle    sends a byte every 300 ms
     withhold   gives all but the last chunk
     forge      changes a byte of each chunk, and gives the chain that fits them; BLOB is a file of the true bytes
@@ -12,6 +13,7 @@ The node listens at PORT of its loopback. It proves the cluster key itself, and 
 Says "ready", and "lied to ADDRESS" each time it does. Frames and keys: docs/PROTOCOL.md.
 """
 import asyncio
+import contextlib
 import ctypes
 import struct
 import sys
@@ -78,8 +80,13 @@ async def relay(source, sink, peer):
 
 
 async def on_peer(from_peer, to_peer):
-    from_node, to_node = await asyncio.open_connection("127.0.0.1", PORT)
     peer = to_peer.get_extra_info("peername")[0]
+    if KIND == "deaf":
+        print("lied to", peer, flush=True)
+        with contextlib.suppress(OSError):
+            await from_peer.read()
+        return to_peer.close()
+    from_node, to_node = await asyncio.open_connection("127.0.0.1", PORT)
     await asyncio.gather(relay(from_peer, to_node, peer), relay(from_node, to_peer, peer))
 
 

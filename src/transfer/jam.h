@@ -22,6 +22,8 @@ class Jam {
     [[nodiscard]] bool holds_up(Instant now, Duration without_source, Duration stood) const {
         return now < until_ && stood >= kAfter && without_source >= kAfter && without_source < kLongest;
     }
+    /// A peer that was found silent or slow at that time may have got the request late, or never.
+    [[nodiscard]] bool explains(Instant found) const { return until_ != Instant{} && found < until_; }
     /// For one of so many downloads. By lot: they always ask in the same order.
     [[nodiscard]] bool may_dial(Instant now, std::size_t downloads, Rng& rng) const {
         return credit_ > 0 || (now >= next_dial_ && (downloads <= 1 || rng.below(downloads) == 0));

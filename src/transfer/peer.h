@@ -22,6 +22,9 @@ inline constexpr std::uint64_t kSignOfLife = 1024;
 
 class Peer {
   public:
+    /// That a peer is silent or slow: longer than from one scrape of the metrics to the next.
+    static constexpr Duration kToldFor = 60s;
+
     explicit Peer(NodeId id) : id_(id) {}
 
     [[nodiscard]] const NodeId& id() const { return id_; }
@@ -81,12 +84,14 @@ class Peer {
     [[nodiscard]] bool overdue(Instant now) const { return now < overdue_until_; }
     /// Until when operators are told of either.
     [[nodiscard]] Instant silent_until() const { return std::max(silent_until_, overdue_until_); }
+    /// They are, and no chunk has come from it since.
+    [[nodiscard]] bool stays_silent(Instant now) const {
+        return now < silent_until_ || (overdue(now) && !gave_since_overdue_);
+    }
     /// On probation, or told of so. Who is always overtaken within 400 ms is never put on probation.
     [[nodiscard]] bool was_silent(Instant now) const { return probation_ || now < silent_until(); }
     /// The same, and no chunk has come from it since. A node that was cut off finds all others overdue.
-    [[nodiscard]] bool doubtful(Instant now) const {
-        return probation_ || now < silent_until_ || (overdue(now) && !gave_since_overdue_);
-    }
+    [[nodiscard]] bool doubtful(Instant now) const { return probation_ || stays_silent(now); }
     /// It turns away a request for a chunk that it has not offered. That ends a probation, too: the next byte comes
     /// with this node's next turn, after all other nodes have had theirs.
     void on_refusal(Instant now);
@@ -107,6 +112,12 @@ class Peer {
     /// Until when operators are told of a proven lie. The download that found it asks that peer no more, so the
     /// quarantine is not renewed, and may be over long before the download is.
     [[nodiscard]] Instant blamed_until() const { return named == 0 ? Instant{} : convicted_until_ + kBlameToldFor; }
+    /// Until when they are told of a quarantine. Not at once of a doubt: a forged chain makes an honest sender look
+    /// like the liar, until one chunk has decided between the two.
+    [[nodiscard]] Instant shunned_until(Instant now) const {
+        const bool told = convicted(now) || now >= quarantine_until_ - quarantine_span_ + kDoubtToldAfter;
+        return told ? quarantine_until_ : Instant{};
+    }
     /// The lie was another's.
     void absolve();
     [[nodiscard]] bool quarantined(Instant now) const { return now < quarantine_until_; }
@@ -135,8 +146,8 @@ class Peer {
     static constexpr int kSlowFrom = 12;    // tau for a whole chunk; at 1 % of the speed it is 25 or more
     static constexpr Duration kHiccup = 100ms;
     static constexpr std::size_t kSamples = 16;
-    static constexpr Duration kToldFor = 60s;  // longer than from one scrape of the metrics to the next
     static constexpr Duration kBlameToldFor = 600s;
+    static constexpr Duration kDoubtToldAfter = 5s;
 
     // Side by side, since they are read of every neighbour with every message.
     Instant avoid_until_{};

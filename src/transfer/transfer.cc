@@ -201,6 +201,8 @@ void Transfer::on_message(Instant now, NodeId from, const wire::TransferMessage&
 
 void Transfer::on_link_down(Instant now, NodeId node, Outbox& out) { impl_->node_gone(now, node, out); }
 
+void Transfer::on_mute(Instant now, const NodeId& node) { impl_->context.peer(node).name_as_silent(now); }
+
 bool Transfer::on_chunk(Instant now, NodeId from, RequestId request, const Digest& digest, ChunkIndex chunk,
                         const ChunkEnd& end, Outbox& out) {
     const std::size_t begin = out.size();
@@ -344,10 +346,14 @@ std::vector<BlobStatus> Transfer::downloads() const {
 }
 
 std::vector<PeerTotals> Transfer::peers(Instant now) const {
+    const auto told = [this](Instant until) {
+        return impl_->context.jam.explains(until - Peer::kToldFor) ? Instant{} : until;
+    };
     std::vector<PeerTotals> all;
     for (const auto& [node, peer] : impl_->context.peers) {
         all.push_back({node, peer.bytes_in, peer.bytes_out, peer.rtt(), peer.quarantined(now), peer.named,
-                       peer.silent_until(), peer.slow_until(), peer.blamed_until()});
+                       told(peer.silent_until()), told(peer.slow_until()), peer.blamed_until(),
+                       peer.shunned_until(now)});
     }
     return all;
 }
@@ -374,6 +380,12 @@ bool Transfer::convicted(Instant now, const NodeId& node) const {
 bool Transfer::overdue(Instant now, const NodeId& node) const {
     const Peer* peer = impl_->context.find_peer(node);
     return peer != nullptr && peer->overdue(now);
+}
+
+bool Transfer::stays_silent(Instant now, const NodeId& node) const {
+    const Peer* peer = impl_->context.find_peer(node);
+    if (peer == nullptr || !peer->stays_silent(now)) return false;
+    return !impl_->context.jam.explains(peer->silent_until() - Peer::kToldFor);
 }
 
 bool Transfer::serving(const Digest& digest) const {

@@ -89,6 +89,7 @@ struct PeerTotals {
     Instant silent_until{};   // in the future: it takes requests for chunks, and sends nothing or next to nothing
     Instant slow_until{};     // in the future: its chunks take a dozen times as long as those of others
     Instant blamed_until{};   // in the future: it was the one to blame, of late
+    Instant shunned_until{};  // in the future: in quarantine, and not for a doubt that is about to be settled
 };
 
 /// Chunks that other nodes asked for.
@@ -163,6 +164,8 @@ class Transfer {
     void on_message(Instant now, NodeId from, const wire::TransferMessage& message, Outbox& out);
     /// Connecting failed, or the link broke. Ends every fetch from and serve to that node.
     void on_link_down(Instant now, NodeId node, Outbox& out);
+    /// It took a connection, and has not answered on it.
+    void on_mute(Instant now, const NodeId& node);
     /// The end of a FetchChunk. False when nobody waited for it any more: it was cancelled, or its download
     /// has ended.
     bool on_chunk(Instant now, NodeId from, RequestId request, const Digest& digest, ChunkIndex chunk,
@@ -212,6 +215,8 @@ class Transfer {
     [[nodiscard]] bool convicted(Instant now, const NodeId& node) const;
     /// In the last minute it has left a request unanswered for as long as a silent link is kept.
     [[nodiscard]] bool overdue(Instant now, const NodeId& node) const;
+    /// Operators are told that it is silent, and it has given no chunk since.
+    [[nodiscard]] bool stays_silent(Instant now, const NodeId& node) const;
     [[nodiscard]] UploadCounts uploads() const;
     /// Chunks of it are being sent, or asked for and waiting.
     [[nodiscard]] bool serving(const Digest& digest) const;

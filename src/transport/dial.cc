@@ -93,6 +93,7 @@ void Dial::on_greeted(tl::expected<Greeted, GreetError> outcome) {
         errors_.code.reset();  // not all of them are this node
     }
     errors_.refused = errors_.refused || outcome.error().refused;
+    errors_.mute = errors_.mute || outcome.error().mute;
     errors_.why += (errors_.why.empty() ? "" : "; ") + outcome.error().why;
     try_next();
 }

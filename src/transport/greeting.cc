@@ -111,8 +111,8 @@ void Greeting::on_timeout() {
                                " ms; is the address right, and the port open in the firewall?"});
     }
     (void)say(wire::encode_close({wire::CloseCode::timeout, "no handshake in time", wire::kVersions}));
-    end({false, setup_.remote.str() + " did not finish the handshake within " +
-                    std::to_string(millis_of(allowed_)) + " ms"});
+    const std::string within = std::to_string(millis_of(allowed_)) + " ms";
+    end({.why = setup_.remote.str() + " did not finish the handshake within " + within, .mute = true});
 }
 
 void Greeting::on_readable() { (void)take_input(0); }

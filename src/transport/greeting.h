@@ -38,6 +38,7 @@ struct GreetError {
     bool refused = false;  // the other side answered, and the two do not go together
     std::string why;       // a sentence that says what to do
     std::optional<wire::CloseCode> code{};  // of a refusal that a handshake had a word for
+    bool mute = false;                      // it took the connection, and the handshake ran out of time
 
     /// Refused for another cluster or another key.
     [[nodiscard]] bool foreign() const;

@@ -232,6 +232,11 @@ def test_liars_among_many_blobs_are_named_and_all_others_finish():
     check(re.search("named: forge, mute, trickle(,|; not asked:) withhold", said), said)
 
 
+def test_a_node_that_accepts_and_does_not_even_answer_the_handshake_is_named():
+    said = survived("deaf", "--rate", "20", "--size", "2")
+    check("named: deaf" in said, said)
+
+
 def test_io_threads_hand_the_turns_of_a_slow_uplink_to_each_other():
     """A thread that is not woken leaves its takers waiting, also for the turn of one that was killed."""
     survived("kill", "--nodes", "8", "--rate", "10", "--size", "3", "--io-threads", "4")

@@ -26,7 +26,7 @@ test('node', executable(
   'admin/pins_test.cc',
   'core/inbound_test.cc', 'core/meters_test.cc', 'core/peer_records_test.cc', 'core/rows_test.cc',
   'downloads/downloads_test.cc', 'downloads/first_hand_lease_test.cc', 'downloads/first_hand_yield_test.cc',
-  'downloads/first_hand_test.cc', 'downloads/outside_waits_test.cc',
+  'downloads/first_hand_test.cc', 'downloads/first_hand_beside_test.cc', 'downloads/outside_waits_test.cc',
   'downloads/first_hand_queue_test.cc', 'downloads/passing_test.cc', 'downloads/readers_test.cc',
   'downloads/intake_test.cc', 'downloads/slow_members_test.cc', 'downloads/trials_test.cc',
   'downloads/uptake_test.cc',

@@ -123,3 +123,24 @@ TEST_CASE("in a jam many downloads dial no more often than one, and each has its
 
 }  // namespace
 }  // namespace fastreg::transfer
+
+TEST_CASE("a node that the members suspect calls nobody silent") {
+    // At a hundredth of its uplink it named all six of its peers, whom its requests had not reached.
+    CoreRig rig;
+    const auto named = [&] {
+        const auto peers = rig.core.peers(rig.now);
+        const bool told = std::ranges::any_of(peers, [&](const PeerTotals& p) { return p.silent_until > rig.now; });
+        CHECK(rig.core.stays_silent(rig.now, node(1)) == told);
+        return told;
+    };
+    rig.core.on_mute(rig.now, node(1));
+    CHECK(named());
+    rig.core.on_suspected(rig.now);
+    CHECK_FALSE(named());
+    rig.wait(29s);
+    rig.core.on_mute(rig.now, node(1));
+    rig.wait(2s);
+    CHECK_FALSE(named());
+    rig.core.on_mute(rig.now, node(1));
+    CHECK(named());
+}

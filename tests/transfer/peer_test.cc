@@ -117,6 +117,17 @@ TEST_CASE("a suspect is not told of as blamed, a convict is") {
     CHECK(peer.blamed_until() == peer.quarantined_until() + 600s);
 }
 
+TEST_CASE("the quarantine of a suspect is told of after five seconds, that of a convict at once") {
+    // Until the trial against a forger's chain the one honest source stood in `fastreg peers` as quarantined.
+    Peer peer{NodeId{}};
+    const Instant now{1};
+    peer.quarantine(now, {});
+    CHECK(peer.shunned_until(now + 4s) < now);
+    CHECK(peer.shunned_until(now + 5s) == peer.quarantined_until());
+    peer.convict();
+    CHECK(peer.shunned_until(now) == peer.quarantined_until());
+}
+
 TEST_CASE("bad chunks of several blobs that were on their way together are one offence") {
     // Seed 36182: the only holder was sound again after seconds, and nobody asked it for ten minutes.
     Peer peer{NodeId{}};

@@ -201,7 +201,7 @@ void Admin::peers(const OnAdminAnswer& answer) {
             {"transport", known && !self ? Json(name_of(mesh_.road_with(member.id))) : Json()},
             {"bytes_in", known ? moved->second.bytes_in : 0},
             {"bytes_out", known ? moved->second.bytes_out : 0},
-            {"quarantined", known && moved->second.quarantined},
+            {"quarantined", known && moved->second.shunned_until > core_.now()},
             {"blamed", known && moved->second.blamed_until > core_.now()},
             {"silent", known && moved->second.silent_until > core_.now()},
             {"slow", known && moved->second.slow_until > core_.now()},
@@ -246,21 +246,20 @@ AdminAnswer Admin::metrics_page() {
     const auto* rdma = mesh_.rdma();
     if (mesh_.rdma_off()) gauges_->rdma.set_off(mesh_.rdma_off()->code);
     gauges_->rdma.update(rdma != nullptr ? &rdma->counters() : nullptr, mesh_.rdma_up(), mesh_.roads());
-    const auto quarantines = core_.transfer().quarantines(core_.now());
-    const auto longest = std::ranges::max_element(quarantines, {}, &transfer::Quarantine::until);
-    set(gauges_->quarantined, quarantines.size());
     // As a number, for no label names a peer.
     const auto number_of = [](const NodeId& node) { return std::stoull(node.brief(), nullptr, 16); };
     const auto peers = core_.transfer().peers(core_.now());
-    const auto blamed = std::ranges::max_element(peers, {}, &transfer::PeerTotals::blamed_until);
-    const bool of_late = blamed != peers.end() && blamed->blamed_until > core_.now();
-    set(gauges_->quarantined_id,
-        !quarantines.empty() ? number_of(longest->node) : of_late ? number_of(blamed->node) : 0);
     const auto tell_of = [&](Instant transfer::PeerTotals::*until, Gauge& count, Gauge& latest) {
         const auto told = std::ranges::count_if(peers, [&](Instant end) { return end > core_.now(); }, until);
         count.set(told);
         set(latest, told == 0 ? 0 : number_of(std::ranges::max_element(peers, {}, until)->node));
+        return told > 0;
     };
+    if (!tell_of(&transfer::PeerTotals::shunned_until, gauges_->quarantined, gauges_->quarantined_id)) {
+        const auto last = std::ranges::max_element(peers, {}, &transfer::PeerTotals::blamed_until);
+        const bool of_late = last != peers.end() && last->blamed_until > core_.now();
+        if (of_late) set(gauges_->quarantined_id, number_of(last->node));
+    }
     tell_of(&transfer::PeerTotals::silent_until, gauges_->silent, gauges_->silent_id);
     tell_of(&transfer::PeerTotals::slow_until, gauges_->slow, gauges_->slow_id);
     const auto uploads = core_.transfer().uploads();

@@ -26,12 +26,14 @@ void Downloads::watch_members(const Digest& digest) {
     next_look_ = std::min(next_look_, parts_.now() + Intake::kLookEvery);
 }
 
-void Downloads::found_at_members(const Digest& digest) {
+void Downloads::found_at_members(const Digest& digest, bool known_silent) {
     watch_members(digest);
     Download* const download = find(digest);
     if (download == nullptr || download->finishing || !download->beside) return;
     const auto pull = parts_.transfer.explain(parts_.now(), digest);
-    if (!pull || !members_are_silent(*pull)) return;
+    if (!pull) return;
+    const bool not_waited_for = known_silent && pull->came + pull->under_way == 0;
+    if (!not_waited_for && !members_are_silent(*pull)) return;
     if (download->passing) return fetch_first_hand(digest);
     download->beside->pace_before.reset();
     first_hand_.ask_beside(digest, download->partial);

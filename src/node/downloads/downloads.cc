@@ -294,7 +294,10 @@ void Downloads::on_found(const directory::Found& found) {
         return holder.complete && !parts_.transfer.convicted(parts_.now(), holder.node);
     };
     if (std::ranges::any_of(holders, has_it)) {
-        found_at_members(found.digest);
+        const auto may_give = [&](const transfer::Holder& holder) {
+            return has_it(holder) && !parts_.transfer.stays_silent(parts_.now(), holder.node);
+        };
+        found_at_members(found.digest, std::ranges::none_of(holders, may_give));
     } else {
         fetch_first_hand(found.digest);
     }

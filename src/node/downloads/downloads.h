@@ -205,8 +205,8 @@ class Downloads {
     // downloads/beside.cc
     /// One of them has it whole: from now on their pace is looked at.
     void watch_members(const Digest& digest);
-    /// The directory names such a one.
-    void found_at_members(const Digest& digest);
+    /// The directory names such a one. `known_silent`: each of them has left requests for another blob unanswered.
+    void found_at_members(const Digest& digest, bool known_silent);
     void look_beside(Instant now);
     void judge_beside(const Digest& digest, Beside& beside, const Pace& pace);
 

@@ -271,8 +271,15 @@ void FirstHand::lead_until_handed_over(const Digest& digest, Pull& pull) {
 void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseSaid& said) {
     const Instant now = parts_.now();
     if (pull.alone) return lead(digest, pull);
+    // The slow member itself: a lease outlives its fetch.
+    const bool done = pull.beside && is_whole_at(digest, said.fetcher);
     if (pull.terms.holds) {
         if (said.by_deputy || said.fence < pull.terms.fence) return lead(digest, pull);
+        if (done && pull.apart == 0) {  // it goes on while it asks: a new request would cost what is on its way
+            pull.go_apart();
+            pull.terms.holds = true;
+            return ask_lease(digest, pull);
+        }
         if (pull.waits_to_hand_over(said)) return lead_until_handed_over(digest, pull);
         // This node stood still, got nothing or gave nothing, and its successor fetches the rest.
         log::info("upstream.lease_lost", {{"digest", digest.brief()}, {"to", said.fetcher.brief()}});
@@ -290,10 +297,9 @@ void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseS
     const bool lies = parts_.transfer.convicted(now, said.fetcher);
     // It was accused and keeps its lease: so it does not hang, and yet gives nothing.
     const bool mute = pull.terms.stalled && said.fetcher == pull.fetcher && !limited && follows_mute(digest, pull);
-    // The slow member itself: a lease outlives its fetch.
-    const bool done = pull.beside && is_whole_at(digest, said.fetcher);
+    const bool silent = pull.beside && parts_.transfer.stays_silent(now, said.fetcher);
     // A successor breaks its links to the node that it finds mute.
-    const bool gone = unreachable(said.fetcher) && !pull.lets_catch_up();
+    const bool gone = (unreachable(said.fetcher) || silent) && !pull.lets_catch_up();
     if (((lies || mute) && pull.apart < kApartMost) || (pull.apart == 0 && (in_vain || done || gone))) {
         const char* const why = lies ? "lies" : mute ? "mute" : in_vain ? "no chunk" : done ? "slow" : "unreachable";
         log::info("upstream.apart", {{"digest", digest.brief()}, {"from", said.fetcher.brief()}, {"why", why}});

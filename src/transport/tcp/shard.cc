@@ -190,6 +190,7 @@ void Shard::on_dialled(NodeId id, tl::expected<Greeted, GreetError> outcome) {
     const auto done = std::move(peer.dial);  // ends with this call
     if (outcome) return adopt(std::move(*outcome), true);
     if (outcome.error().refused) refusals_.say(loop_.now(), peer.address.str(), outcome.error());
+    if (outcome.error().mute) context_.loop_side->tell([id](DataHandler& handler) { handler.on_mute(id); });
     peer.retry = std::make_unique<uv::Timer>(loop_, [this, id] {
         Peer& again = peer_of(id);
         again.retry.reset();

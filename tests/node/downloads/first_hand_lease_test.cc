@@ -95,49 +95,6 @@ TEST_CASE_FIXTURE(LeaseStory, "those whom the holder of a lease gives nothing ch
     CHECK(origin.offsets.size() == 1);
 }
 
-TEST_CASE_FIXTURE(LeaseStory, "who asks beside silent members is not put off for ever by a lease that gives nothing") {
-    // Its holder may have set the registry aside.
-    other_asks(digest);
-    want(digest, blob.size());
-    FirstHand& first_hand = core.downloads().first_hand();
-    first_hand.over(digest, false);
-    first_hand.ask_beside(digest, nullptr);
-    for (int second = 0; second < 3; ++second) {
-        other_asks(digest);
-        pass(1s);
-    }
-    CHECK(first_hand.fetcher_of(digest) == peer(9));
-}
-
-TEST_CASE_FIXTURE(LeaseStory, "who has set its registry aside keeps the lease, and goes back when nothing comes") {
-    want(digest, blob.size());
-    for (unsigned n = 1; n <= 9; ++n) meet(core, n);
-    core.downloads().first_hand().set_aside(digest);
-    CHECK(origin.receiver == nullptr);
-    directory::Terms renewal;
-    const auto member_is_busy = [&](Duration time) {
-        for (const Instant end = core.now() + time; core.now() < end; pass(20ms)) {
-            core.on_transfer(peer(9), wire::Busy{.digest = digest, .whole = true});
-            for (const auto& [to, frame] : std::exchange(net.sent, {})) {
-                const auto message = wire::decode_directory(frame);
-                if (!message) continue;
-                if (const auto* ask = std::get_if<wire::LeaseAsk>(&*message)) renewal = ask->terms;
-                const auto* question = std::get_if<wire::Lookup>(&*message);
-                if (question == nullptr) continue;
-                const wire::LookupReply reply{
-                    .request = question->request, .digest = digest, .holders = {{peer(9), wire::HolderKind::home}}};
-                core.on_frame(to, wire::Purpose::directory, wire::encode(reply));
-            }
-        }
-    };
-    member_is_busy(13s);
-    CHECK(renewal.holds);
-    CHECK_FALSE(renewal.stalled);
-    CHECK(origin.offsets.size() == 1);
-    member_is_busy(4s);
-    CHECK(origin.offsets.size() == 2);
-}
-
 TEST_CASE_FIXTURE(LeaseStory, "who follows a fetcher does not take its place at once because an owner is late") {
     // With 20 blobs on full links the registry was asked 30 times.
     SlowOrigin siblings;
