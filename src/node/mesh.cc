@@ -404,8 +404,8 @@ void Mesh::on_link_down(NodeId peer, const std::string& why) {
     if (core_ != nullptr) core_->on_data_link_down(peer);
 }
 
-void Mesh::on_mute(NodeId peer) {
-    if (core_ != nullptr) core_->on_data_port_mute(peer);
+void Mesh::on_greeted(NodeId peer, bool answered) {
+    if (core_ != nullptr) core_->on_data_port_greeted(peer, answered);
 }
 
 }  // namespace fastreg::node

@@ -141,7 +141,7 @@ class Mesh final : public Net, private transport::ControlHandler, private transp
     void on_served(NodeId to, RequestId request, bool ok, std::uint64_t bytes) override;
     void on_link_up(NodeId peer) override;
     void on_link_down(NodeId peer, const std::string& why) override;
-    void on_mute(NodeId peer) override;
+    void on_greeted(NodeId peer, bool answered) override;
 
     void on_block(RequestId request, std::uint64_t offset, Block block, std::optional<Xxh128> checksum,
                   Bytes midstates);

@@ -14,7 +14,10 @@ namespace fastreg::transfer {
 
 class Jam {
   public:
-    void on_suspected(Instant now) { until_ = now + kLasts; }
+    void on_suspected(Instant now) {
+        if (until_ == Instant{} || now >= until_ + kLasts) since_ = now;
+        until_ = now + kLasts;
+    }
     /// To a dial, whatever it says.
     void on_answer() { credit_ = std::min(credit_ + kForAnAnswer, kCreditMax); }
 
@@ -23,7 +26,9 @@ class Jam {
         return now < until_ && stood >= kAfter && without_source >= kAfter && without_source < kLongest;
     }
     /// A peer that was found silent or slow at that time may have got the request late, or never.
-    [[nodiscard]] bool explains(Instant found) const { return until_ != Instant{} && found < until_; }
+    [[nodiscard]] bool explains(Instant found) const {
+        return until_ != Instant{} && found >= since_ - kAround && found < until_ - kLasts + kAround;
+    }
     /// For one of so many downloads. By lot: they always ask in the same order.
     [[nodiscard]] bool may_dial(Instant now, std::size_t downloads, Rng& rng) const {
         return credit_ > 0 || (now >= next_dial_ && (downloads <= 1 || rng.below(downloads) == 0));
@@ -39,6 +44,7 @@ class Jam {
 
   private:
     static constexpr Duration kLasts = 30s;  // behind a queue of 10 s suspicions came up to 12 s apart
+    static constexpr Duration kAround = 10s;  // of a suspicion
     static constexpr Duration kAfter = 1s;
     static constexpr Duration kLongest = 100s;
     static constexpr Duration kPause = 2s;  // a dial has failed by then
@@ -46,6 +52,7 @@ class Jam {
     static constexpr unsigned kCreditMax = 10;
     static constexpr unsigned kAnybodyOneIn = 4;
 
+    Instant since_{};  // the first of the suspicions that came less than a minute apart
     Instant until_{};
     Instant next_dial_{};
     unsigned credit_ = 0;  // dials that need no pause

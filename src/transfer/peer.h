@@ -82,11 +82,13 @@ class Peer {
     /// gives the others.
     void name_as_overdue(Instant now);
     [[nodiscard]] bool overdue(Instant now) const { return now < overdue_until_; }
-    /// Until when operators are told of either.
-    [[nodiscard]] Instant silent_until() const { return std::max(silent_until_, overdue_until_); }
+    /// Its port took a connection. If it has not `answered` the handshake, it is silent until it does.
+    void on_greeted(Instant now, bool answered) { deaf_until_ = answered ? Instant{} : now + kToldFor; }
+    /// Until when operators are told of any of these.
+    [[nodiscard]] Instant silent_until() const { return std::max({silent_until_, overdue_until_, deaf_until_}); }
     /// They are, and no chunk has come from it since.
     [[nodiscard]] bool stays_silent(Instant now) const {
-        return now < silent_until_ || (overdue(now) && !gave_since_overdue_);
+        return now < std::max(silent_until_, deaf_until_) || (overdue(now) && !gave_since_overdue_);
     }
     /// On probation, or told of so. Who is always overtaken within 400 ms is never put on probation.
     [[nodiscard]] bool was_silent(Instant now) const { return probation_ || now < silent_until(); }
@@ -167,6 +169,7 @@ class Peer {
     Instant probation_at_{};
     Instant silent_until_{};
     Instant overdue_until_{};
+    Instant deaf_until_{};
     Instant slow_until_{};
     bool gave_since_overdue_ = false;
     Instant refused_at_{};

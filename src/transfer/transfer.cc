@@ -201,7 +201,9 @@ void Transfer::on_message(Instant now, NodeId from, const wire::TransferMessage&
 
 void Transfer::on_link_down(Instant now, NodeId node, Outbox& out) { impl_->node_gone(now, node, out); }
 
-void Transfer::on_mute(Instant now, const NodeId& node) { impl_->context.peer(node).name_as_silent(now); }
+void Transfer::on_greeted(Instant now, const NodeId& node, bool answered) {
+    if (!answered || impl_->context.peers.contains(node)) impl_->context.peer(node).on_greeted(now, answered);
+}
 
 bool Transfer::on_chunk(Instant now, NodeId from, RequestId request, const Digest& digest, ChunkIndex chunk,
                         const ChunkEnd& end, Outbox& out) {

@@ -164,8 +164,8 @@ class Transfer {
     void on_message(Instant now, NodeId from, const wire::TransferMessage& message, Outbox& out);
     /// Connecting failed, or the link broke. Ends every fetch from and serve to that node.
     void on_link_down(Instant now, NodeId node, Outbox& out);
-    /// It took a connection, and has not answered on it.
-    void on_mute(Instant now, const NodeId& node);
+    /// It took a connection, and has `answered` the handshake, or not in time.
+    void on_greeted(Instant now, const NodeId& node, bool answered);
     /// The end of a FetchChunk. False when nobody waited for it any more: it was cancelled, or its download
     /// has ended.
     bool on_chunk(Instant now, NodeId from, RequestId request, const Digest& digest, ChunkIndex chunk,

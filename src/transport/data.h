@@ -102,8 +102,8 @@ class DataHandler {
     /// No link to `peer` is left, or none could be made; messages not yet sent are lost. Its fetches
     /// end with link_lost before this.
     virtual void on_link_down(NodeId peer, const std::string& why) = 0;
-    /// Its port took a connection of this node, and did not get through the handshake in time.
-    virtual void on_mute(NodeId /*peer*/) {}
+    /// Its port took a connection of this node, and has `answered` the handshake, or not in time.
+    virtual void on_greeted(NodeId /*peer*/, bool /*answered*/) {}
 };
 
 class DataTransport {

@@ -64,7 +64,7 @@ class Router::FromTcp final : public DataHandler {
         }
         r_.handler_.on_link_down(peer, why);
     }
-    void on_mute(NodeId peer) override { r_.handler_.on_mute(peer); }
+    void on_greeted(NodeId peer, bool answered) override { r_.handler_.on_greeted(peer, answered); }
 
   private:
     Router& r_;

@@ -133,14 +133,22 @@ TEST_CASE("a node that the members suspect calls nobody silent") {
         CHECK(rig.core.stays_silent(rig.now, node(1)) == told);
         return told;
     };
-    rig.core.on_mute(rig.now, node(1));
+    rig.core.on_greeted(rig.now, node(1), false);
     CHECK(named());
-    rig.core.on_suspected(rig.now);
-    CHECK_FALSE(named());
-    rig.wait(29s);
-    rig.core.on_mute(rig.now, node(1));
-    rig.wait(2s);
-    CHECK_FALSE(named());
-    rig.core.on_mute(rig.now, node(1));
-    CHECK(named());
+    SUBCASE("nor for what it finds in the next seconds") {
+        rig.wait(9s);
+        rig.core.on_suspected(rig.now);
+        CHECK_FALSE(named());
+        rig.wait(9s);
+        rig.core.on_greeted(rig.now, node(1), false);
+        rig.wait(2s);
+        CHECK_FALSE(named());
+        rig.core.on_greeted(rig.now, node(1), false);
+        CHECK(named());
+    }
+    SUBCASE("but what it had found well before stands") {
+        rig.wait(11s);
+        rig.core.on_suspected(rig.now);
+        CHECK(named());
+    }
 }

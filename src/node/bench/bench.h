@@ -64,7 +64,7 @@ class Bench final : public transport::DataHandler {
     void on_served(NodeId to, RequestId request, bool ok, std::uint64_t bytes) override;
     void on_link_up(NodeId peer) override { next_.on_link_up(peer); }
     void on_link_down(NodeId peer, const std::string& why) override { next_.on_link_down(peer, why); }
-    void on_mute(NodeId peer) override { next_.on_mute(peer); }
+    void on_greeted(NodeId peer, bool answered) override { next_.on_greeted(peer, answered); }
 
   private:
     class Run;

@@ -76,7 +76,7 @@ class Core final : private transfer::LocalBlobs {
     void on_fetch_bytes(NodeId from, RequestId request, std::uint64_t bytes);
     void on_serve_end(NodeId to, RequestId request, bool ok);
     void on_data_link_down(NodeId peer);
-    void on_data_port_mute(NodeId peer) { parts_.transfer.on_mute(parts_.now(), peer); }
+    void on_data_port_greeted(NodeId peer, bool answered) { parts_.transfer.on_greeted(parts_.now(), peer, answered); }
 
     void on_deadline();
 

@@ -12,6 +12,7 @@ namespace {
 
 constexpr std::size_t kDiskBehind = 4;   // chunks that are here and wait for it
 constexpr std::size_t kTriedAtOnce = 4;  // blobs, while it is not known whether the registry helps
+constexpr Duration kSilentAgain = 400ms;  // for members that were silent before to show that they are no more
 
 std::uint64_t bytes_left(const transfer::DownloadView& pull) {
     return pull.size ? (pull.chunks - pull.have) * chunk_size_for(*pull.size) : 0;
@@ -32,8 +33,8 @@ void Downloads::found_at_members(const Digest& digest, bool known_silent) {
     if (download == nullptr || download->finishing || !download->beside) return;
     const auto pull = parts_.transfer.explain(parts_.now(), digest);
     if (!pull) return;
-    const bool not_waited_for = known_silent && pull->came + pull->under_way == 0;
-    if (!not_waited_for && !members_are_silent(*pull)) return;
+    const bool again = known_silent && pull->came + pull->under_way == 0 && parts_.now() >= pull->since + kSilentAgain;
+    if (!again && !members_are_silent(*pull)) return;
     if (download->passing) return fetch_first_hand(digest);
     download->beside->pace_before.reset();
     first_hand_.ask_beside(digest, download->partial);

@@ -297,9 +297,8 @@ void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseS
     const bool lies = parts_.transfer.convicted(now, said.fetcher);
     // It was accused and keeps its lease: so it does not hang, and yet gives nothing.
     const bool mute = pull.terms.stalled && said.fetcher == pull.fetcher && !limited && follows_mute(digest, pull);
-    const bool silent = pull.beside && parts_.transfer.stays_silent(now, said.fetcher);
     // A successor breaks its links to the node that it finds mute.
-    const bool gone = (unreachable(said.fetcher) || silent) && !pull.lets_catch_up();
+    const bool gone = unreachable(said.fetcher) && !pull.lets_catch_up();
     if (((lies || mute) && pull.apart < kApartMost) || (pull.apart == 0 && (in_vain || done || gone))) {
         const char* const why = lies ? "lies" : mute ? "mute" : in_vain ? "no chunk" : done ? "slow" : "unreachable";
         log::info("upstream.apart", {{"digest", digest.brief()}, {"from", said.fetcher.brief()}, {"why", why}});

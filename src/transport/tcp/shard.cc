@@ -188,9 +188,11 @@ void Shard::dial(Peer& peer) {
 void Shard::on_dialled(NodeId id, tl::expected<Greeted, GreetError> outcome) {
     Peer& peer = peer_of(id);
     const auto done = std::move(peer.dial);  // ends with this call
+    if (outcome || outcome.error().mute) {
+        context_.loop_side->tell([id, did = outcome.has_value()](DataHandler& to) { to.on_greeted(id, did); });
+    }
     if (outcome) return adopt(std::move(*outcome), true);
     if (outcome.error().refused) refusals_.say(loop_.now(), peer.address.str(), outcome.error());
-    if (outcome.error().mute) context_.loop_side->tell([id](DataHandler& handler) { handler.on_mute(id); });
     peer.retry = std::make_unique<uv::Timer>(loop_, [this, id] {
         Peer& again = peer_of(id);
         again.retry.reset();

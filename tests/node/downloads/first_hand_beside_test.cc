@@ -98,19 +98,24 @@ TEST_CASE_FIXTURE(LeaseStory, "who fetches beside a slow member goes on when it 
     CHECK((origin.receiver != nullptr) == (second_lease == self));
 }
 
-TEST_CASE_FIXTURE(LeaseStory, "a member that was silent over one blob is not waited for over the next") {
+TEST_CASE_FIXTURE(LeaseStory, "a member that was silent over one blob is not waited for long over the next") {
     // Each blob that it alone had cost two seconds again.
     for (unsigned n = 1; n <= 9; ++n) meet(core, n);
     const Digest cold = in_shard_of_others(core, digest);
-    bool known = false;
+    bool known = false, answers = false;
     SUBCASE("nothing is known against it") {}
     SUBCASE("it was silent") {
-        core.on_data_port_mute(peer(9));
+        core.on_data_port_greeted(peer(9), false);
         known = true;
     }
+    SUBCASE("it was, and answers now") {  // a pause of 3 s had six layers fetched from the registry
+        core.on_data_port_greeted(peer(9), false);
+        answers = true;
+    }
     want(cold, blob.size());
-    for (const Instant end = core.now() + 1s; core.now() < end; pass(20ms)) {
+    for (const Instant end = core.now() + 1500ms; core.now() < end; pass(20ms)) {
         for (const auto& [to, frame] : std::exchange(net.sent, {})) answer_that_it_has(core, to, frame, peer(9));
+        if (answers && !net.data_to.empty()) core.on_data_port_greeted(peer(9), true);
     }
     CHECK(origin.offsets.size() == (known ? 1 : 0));
 }
