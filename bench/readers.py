@@ -55,10 +55,12 @@ class Get:
 
 class Reader:
     """The client of one host, which asks for all its blobs `after` seconds from the start, and `retries` times
-    anew for one whose body was cut."""
+    anew for one whose body was cut. With `at_once` it asks for so many, and for the next when one has ended."""
 
-    def __init__(self, ns, blobs, after, retries=0):
-        self.blobs, self.gets = blobs, {Get(ns, blob) for blob in blobs if after <= IDLE}
+    def __init__(self, ns, blobs, after, retries=0, at_once=None):
+        self.blobs, self.first = blobs, blobs[:at_once]
+        self.later = blobs[len(self.first):]
+        self.gets = {Get(ns, blob) for blob in self.first if after <= IDLE}
         self.ns, self.after, self.retries, self.retried = ns, after, retries, 0
         self.begin = self.end = self.error = None  # seconds from the start; why it did not get all
         self.given_up = False
@@ -84,7 +86,7 @@ def read_all(readers, patience=900):
                 if reader.begin is None and time.monotonic() >= start + reader.after:
                     reader.begin = time.monotonic() - start
                     try:
-                        for get in reader.gets or {Get(reader.ns, blob) for blob in reader.blobs}:
+                        for get in reader.gets or {Get(reader.ns, blob) for blob in reader.first}:
                             ask(reader, get)
                     except OSError as error:  # its node was killed meanwhile
                         reader.error = str(error)
@@ -95,6 +97,8 @@ def read_all(readers, patience=900):
                     reader.given[get.blob.digest] = get.true_bytes
                     if not whole:
                         continue
+                    if reader.later:
+                        ask(reader, Get(reader.ns, reader.later.pop(0)))
                 except OSError as error:
                     if isinstance(error, ConnectionError) and reader.retried < reader.retries:
                         reader.retried += 1

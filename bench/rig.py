@@ -467,8 +467,8 @@ def random_file(path, size):
     """New random bytes; returns their digest."""
     digest = hashlib.sha256()
     with open(path, "wb") as f:
-        for _ in range(size // MIB):
-            piece = os.urandom(MIB)
+        for begin in range(0, size, MIB):
+            piece = os.urandom(min(MIB, size - begin))
             digest.update(piece)
             f.write(piece)
     return "sha256:" + digest.hexdigest()

@@ -46,12 +46,14 @@ def arp_entries_max():
 
 
 class Swarm:
-    """`with Swarm(16, 50) as swarm:` 16 hosts of 50 Mbit/s each way, and a source `hosts[0]` of the same or `source`."""
+    """`with Swarm(16, 50) as swarm:` 16 hosts of 50 Mbit/s each way, and a source `hosts[0]` of the same or `source`.
+    With `zone_link` the second half of them is in another zone, behind one link of so many Mbit/s."""
 
-    def __init__(self, count, mbit, source=None, io_threads=1):
+    def __init__(self, count, mbit, source=None, io_threads=1, zone_link=None):
         tempfile.tempdir = "/dev/shm"
         self.rig = rig.Rig()
         self.count, self.mbit, self.source = count, mbit, source or mbit
+        self.zone_link = zone_link
         self.io_threads = io_threads  # of each node, which would take all processors for its own
         self.hosts = []  # namespaces; the first is the source's
 
@@ -81,10 +83,19 @@ class Swarm:
     def address(number):
         return f"10.99.0.{number + 1}"
 
+    def zone_of(self, number):
+        return int(self.zone_link is not None and number > self.count // 2)
+
     def _wire(self):
         bridge = self.rig.namespace("bridge")
-        rig.run("ip", "link", "add", "name", "bridge0", "mtu", "9000", "type", "bridge", ns=bridge)
-        rig.run("ip", "link", "set", "bridge0", "up", ns=bridge)
+        for zone in range(1 + self.zone_of(self.count)):
+            rig.run("ip", "link", "add", "name", f"bridge{zone}", "mtu", "9000", "type", "bridge", ns=bridge)
+            rig.run("ip", "link", "set", f"bridge{zone}", "up", ns=bridge)
+        if self.zone_link:
+            rig.run("ip", "link", "add", "name", "from0", "mtu", "9000", "type", "veth", "peer", "name", "from1", "mtu", "9000", ns=bridge)
+            for zone in (0, 1):
+                rig.run("ip", "link", "set", f"from{zone}", "master", f"bridge{zone}", "up", ns=bridge)
+                self.shape(bridge, f"from{zone}", self.zone_link)
         # Where br_netfilter is loaded, every packet would pass the tables of a firewall.
         rig.run("sysctl", "-qew", "net.bridge.bridge-nf-call-iptables=0", ns=bridge)
         for number in range(self.count + 1):
@@ -93,7 +104,7 @@ class Swarm:
             port = f"p{number}"
             rig.run("ip", "link", "add", "name", port, "mtu", "9000", "netns", bridge, "type", "veth",
                     "peer", "name", "eth0", "mtu", "9000", "netns", host)
-            rig.run("ip", "link", "set", port, "master", "bridge0", "up", ns=bridge)
+            rig.run("ip", "link", "set", port, "master", f"bridge{self.zone_of(number)}", "up", ns=bridge)
             rig.run("ip", "addr", "add", f"{self.address(number)}/24", "dev", "eth0", ns=host)
             rig.run("ip", "link", "set", "eth0", "up", ns=host)
             rate = self.source if number == 0 else self.mbit
@@ -173,20 +184,22 @@ class Swarm:
     def bound(self, size, link):
         """Seconds that no way of fanning out can beat; `link`: of calibrate()."""
         source = link * self.source / self.mbit
-        return max(size / source, size / link, self.count * size / (source + self.count * link))
+        crossing = size / (link * self.zone_link / self.mbit) if self.zone_link else 0
+        return max(size / source, size / link, self.count * size / (source + self.count * link), crossing)
 
-    def pull_everywhere(self, work, stagger=0.0, fault=None, links=None, retries=0):
+    def pull_everywhere(self, work, stagger=0.0, fault=None, links=None, retries=0, at_once=None):
         """What host `number` is to fetch is `work[number - 1]`, a list of Blob: all at once, or one host every `stagger`
         seconds. Each host's (begin, end) in seconds since the first began, None for one that `fault` (faults.py) has
         lost, and the share of the processors in use. Every byte is compared. `links`: downlinks.Downlinks to fill, where
-        there is no fault; and `retries`: how often a client may then ask anew for a body that was cut."""
+        there is no fault; and `retries`: how often a client may then ask anew for a body that was cut.
+        `at_once`: blobs that a client has asked for at a time; else all."""
         if fault:
             fault.prepare(work)
         rig.recycle_pages(self.rig.fast, sum(blob.size for blobs in work for blob in blobs), lasting=True)
         if fault:
             fault.begin(work)
             retries = fault.retries()
-        clients = [readers.Reader(self.hosts[i + 1], blobs, i * stagger, retries) for i, blobs in enumerate(work)]
+        clients = [readers.Reader(self.hosts[i + 1], blobs, i * stagger, retries, at_once) for i, blobs in enumerate(work)]
         busy, start = processors(), time.monotonic()
         reading = in_background(lambda: readers.read_all(clients))
         lost = fault.watch(clients) if fault else ()
@@ -209,6 +222,10 @@ class Swarm:
 
     def body(self, number, i):
         return os.path.join(self.rig.fast, f"body{number}-{i}")
+
+    def crossed(self):
+        """Bytes that went from the source's zone to the other, and back; headers and all."""
+        return [int(rig.run("cat", f"/sys/class/net/from{zone}/statistics/tx_bytes", ns=self.bridge)) for zone in (0, 1)]
 
     def sent_by_source(self):
         """Bytes that left the source's host, headers and all."""
@@ -290,7 +307,8 @@ class Swarm:
     def _joined(self, first, flags):
         nodes, flags = [], ["--io-threads", str(self.io_threads), *flags]
         for number in range(first, len(self.hosts)):
-            nodes.append(self.rig.node(f"n{number}", self.hosts[number], self.address(number), flags=flags,
+            zone = ["--zone", f"zone{self.zone_of(number)}"] if self.zone_link else []
+            nodes.append(self.rig.node(f"n{number}", self.hosts[number], self.address(number), flags=flags + zone,
                                        join=nodes[0] if nodes else None))
         for node in nodes:
             node.sees(len(nodes))
