@@ -8,7 +8,7 @@
 namespace fastreg::transfer {
 namespace {
 
-constexpr ChunkIndex kWorthOffering = 8;  // chunks
+constexpr ChunkIndex kWorthOffering = 2;  // chunks; a single one is asked for without a map (docs/decisions/0078)
 /// More offers that wait. With the usual 4 they leave 2 of the 8 upload slots to readers of other, small blobs.
 constexpr std::size_t kForSeveralBlobs = 2;
 

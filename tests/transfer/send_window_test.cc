@@ -124,11 +124,11 @@ TEST_CASE("a fast link that is seldom used loses its window after sixteen quick 
 }
 
 TEST_CASE("a holder sends by a window from its third downloader on") {
-    CoreRig rig(4);
+    CoreRig rig(1);  // of more chunks it would give only what it offers
     rig.store.size = rig.grid.blob_size();
     for (unsigned n = 1; n <= 3; ++n) {
         rig.core.on_message(rig.now, node(n), wire::Interest{rig.digest}, rig.out);
-        rig.core.on_message(rig.now, node(n), wire::GetChunk{n, rig.digest, rig.grid.blob_size(), n}, rig.out);
+        rig.core.on_message(rig.now, node(n), wire::GetChunk{n, rig.digest, rig.grid.blob_size(), 0}, rig.out);
         REQUIRE(rig.all<ServeChunk>().size() == n);
         CHECK(rig.all<ServeChunk>().back().window_rate.has_value() == (n == 3));
     }
@@ -159,7 +159,7 @@ TEST_CASE("a node that took a blob at 1 Gbit/s serves a crowd without a window")
         rig.arrive(rig.all<FetchChunk>()[i]);
     }
     const Digest other;
-    rig.store.size = 4 * kChunkSizeMin;
+    rig.store.size = kChunkSizeMin;
     for (unsigned n = 1; n <= 3; ++n) rig.core.on_message(rig.now, node(n), wire::Interest{other}, rig.out);
     rig.core.on_message(rig.now, node(3), wire::GetChunk{1, other, *rig.store.size, 0}, rig.out);
     REQUIRE(rig.all<ServeChunk>().size() == 1);
