@@ -178,6 +178,7 @@ int main(int argc, char** argv) {
     std::erase_if(honest, [&](std::size_t node) { return sim.fault(node).uplink < 0.5; });
     if (!sim.fault(0).dies) honest.push_back(0);
     print_silent(sim, honest);
+    std::printf("\"came_back\": %.3f,\n", sim.came_back());
     std::printf("\"dials\": %.1f,\n", static_cast<double>(sim.dials()) / static_cast<double>(options.nodes));
     print_list("took_s", took, ",");
     print_list("sent", sent, ",");

@@ -12,6 +12,7 @@
 #include "base/random.h"
 #include "transfer/actions.h"
 #include "transfer/jam.h"
+#include "transfer/load_abroad.h"
 #include "transfer/local_blobs.h"
 #include "transfer/options.h"
 #include "transfer/patience.h"
@@ -41,6 +42,7 @@ struct Context {
     Patience patience{};
     Standstill standstill{};
     Jam jam{};
+    LoadAbroad abroad{};
     Unanswered unanswered{};
     SendWindow send_window{};
 

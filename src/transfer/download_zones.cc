@@ -160,7 +160,8 @@ bool Download::is_near(Instant now, ChunkIndex chunk) const {
 
 bool Download::faster_alone(Instant now, Duration crossing) const {
     const ChunkIndex first = have_.first_missing();
-    if (!abroad_.chunks.has(first) || zone_share_.has(first) || asked_abroad() > 0) return false;
+    if (!abroad_.chunks.has(first) || zone_share_.has(first)) return false;
+    if (asked_abroad() > 0 || context_.abroad.any()) return false;
     // On a link that is full each chunk takes long, and many arrive meanwhile: more fetchers would only slow it down.
     const auto alone = crossing.count() == 0 ? 1 : (now - abroad_.at) / crossing;
     if (have_.set_count() < abroad_.had + alone) return true;
@@ -177,6 +178,7 @@ std::size_t Download::asked_abroad() const {
 
 /// Whole pipelines of all nodes would queue at the link between the zones, for longer than a peer may be silent.
 bool Download::room_abroad() const {
+    if (zone_share_.fraction() < 1 && !context_.abroad.has_room(outstanding_limit())) return false;
     return static_cast<double>(asked_abroad()) < 2 * zone_share_.fraction() * static_cast<double>(outstanding_limit());
 }
 

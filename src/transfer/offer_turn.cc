@@ -1,6 +1,7 @@
 #include "transfer/offer_turn.h"
 
 #include <algorithm>
+#include <vector>
 
 namespace fastreg::transfer {
 namespace {
@@ -31,6 +32,20 @@ std::size_t count_relays(std::span<const OfferTurn::Node> nodes) {
 
 OfferTurn::OfferTurn(std::size_t places, std::span<const Node> nodes)
     : any_speaks_(std::ranges::any_of(nodes, speaks)) {
+    for (const Node& node : nodes) {
+        if (node.far) far_offers_.on_far(node.took, node.unconfirmed > 0);
+        if (!node.far && speaks(node) && node.takes && node.passes_on) far_offers_.on_near(node.took);
+    }
+    if (!far_offers_.none()) {
+        share_out(places, nodes);
+        return;
+    }
+    std::vector<Node> near(nodes.begin(), nodes.end());
+    std::erase_if(near, [](const Node& node) { return node.far; });
+    share_out(places, near);
+}
+
+void OfferTurn::share_out(std::size_t places, std::span<const Node> nodes) {
     const std::size_t all = std::max<std::size_t>(1, nodes.size());
     const std::size_t relays = count_relays(nodes);
     // Rounded up: a place that is left over would go to one that keeps its chunks.
@@ -41,6 +56,7 @@ OfferTurn::OfferTurn(std::size_t places, std::span<const Node> nodes)
 
 OfferTurn::Is OfferTurn::of(const Node& node) const {
     if (!node.wants || !node.takes || node.open >= open_max_) return Is::left_out;
+    if (node.far && !far_offers_.allows(node.took)) return Is::left_out;
     // The buffers on the way to a slow node take chunk after chunk.
     if (node.unconfirmed >= unconfirmed_max_) return Is::left_out;
     // Each offer to one that has stopped holds a place until it lapses. A dozen such would hold all places, and the

@@ -6,6 +6,7 @@
 #include <span>
 
 #include "base/instant.h"
+#include "transfer/far_offers.h"
 
 namespace fastreg::transfer {
 
@@ -19,6 +20,7 @@ class OfferTurn {
         bool takes = true;       // by the true chain, and has let no offer lapse in the last second
         bool mute = false;       // it has said nothing since an offer that lapsed
         bool passes_on = true;   // as far as is known (keepers.h)
+        bool far = false;        // in another zone
         Duration took{};         // its last offer, until it had the chunk; zero before the first
         Duration quiet{};        // since its last word
     };
@@ -33,9 +35,12 @@ class OfferTurn {
     static constexpr std::size_t kUnconfirmedEach = 3;
 
   private:
+    void share_out(std::size_t places, std::span<const Node> nodes);
+
     std::size_t open_max_ = 1;  // of one node
     std::size_t unconfirmed_max_ = 1;
     bool any_speaks_ = false;
+    FarOffers far_offers_;
 };
 
 }  // namespace fastreg::transfer

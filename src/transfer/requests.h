@@ -17,6 +17,7 @@ struct Request {
     ChunkIndex chunk = 0;
     Instant sent;
     std::uint64_t got = 0;   // bytes
+    std::size_t abroad = 0;  // see load_abroad.h
     bool counted = true;     // in O
     bool at_peer = true;     // still outstanding there: not all bytes arrived
     bool window = false;     // asked for because a reader is near

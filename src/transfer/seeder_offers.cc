@@ -117,6 +117,7 @@ OfferTurn::Node Seeder::standing_of(Instant now, const Seed& seed, const NodeId&
             .takes = !leech.deceived && now >= leech.offer_from,
             .mute = leech.mute,
             .passes_on = passes_on(now, node),
+            .far = !context_.near(node),
             .took = leech.took,
             .quiet = now - leech.seen};
 }

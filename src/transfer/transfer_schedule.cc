@@ -55,6 +55,7 @@ void Transfer::Impl::wake_all() {
 
 void Transfer::Impl::fill(Instant now, Outbox& out) {
     held_back = false;
+    if (context.abroad.was_freed() && downloads.size() > 1) wake_all();
     std::vector<Download*> waiting;
     std::size_t crowded = 0;
     for (auto& [digest, download] : downloads) {

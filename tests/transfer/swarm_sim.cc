@@ -94,6 +94,7 @@ double SwarmSim::crossed() const {
     const auto others = static_cast<double>(std::max<std::size_t>(options_.zones - 1, 1));
     return static_cast<double>(quanta_crossed_) / kQuanta / options_.chunks / others;
 }
+double SwarmSim::came_back() const { return static_cast<double>(quanta_back_) / kQuanta / options_.chunks; }
 const Transfer& SwarmSim::core(std::size_t node) const { return *nodes_[node]->core; }
 
 ChunkIndex SwarmSim::forged_to(const Node& node) const {

@@ -124,6 +124,8 @@ class SwarmSim {
     [[nodiscard]] double sent(std::size_t node) const;
     /// How often the blob went to another zone than the source's, for each such zone.
     [[nodiscard]] double crossed() const;
+    /// And from those to the source's.
+    [[nodiscard]] double came_back() const;
     [[nodiscard]] Instant now() const { return now_; }
     [[nodiscard]] const Transfer& core(std::size_t node) const;
 
@@ -202,6 +204,7 @@ class SwarmSim {
     std::vector<Instant> zone_link_free_;  // by the zone that sends
     std::vector<Instant> in_mesh_since_;   // by chunk of a registry; never() while no live node has it
     std::uint64_t quanta_crossed_ = 0;
+    std::uint64_t quanta_back_ = 0;
     unsigned window_ = 0;  // quanta of one chunk that may be under way
     std::size_t fetcher_ = 0;     // from the registry
     std::size_t first_open_ = 0;  // all nodes before it have ended

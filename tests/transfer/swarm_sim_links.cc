@@ -19,7 +19,7 @@ std::size_t SwarmSim::zone_of(std::size_t node) const {
 
 Instant SwarmSim::carry(std::size_t from, std::size_t to, Duration quantum) {
     if (zone_of(from) == zone_of(to)) return now_ + round_trip(from, to) / 2;
-    if (zone_of(to) != 0) ++quanta_crossed_;
+    ++(zone_of(to) != 0 ? quanta_crossed_ : quanta_back_);
     Instant& free = zone_link_free_[zone_of(from)];
     free = std::max(free, now_) + std::chrono::duration_cast<Duration>(quantum / options_.zone_link);
     return free + round_trip(from, to) / 2;

@@ -69,6 +69,31 @@ TEST_CASE("a whole copy that is near comes before the parts of everybody else") 
     }
 }
 
+TEST_CASE("the source's zone does not wait for a thin link, and the other one not for slow nodes in that zone") {
+    // Half of the first copies went across, and had to come back.
+    SimOptions options = two_zones(15, 0.5);
+    options.chunks = 128;
+    SwarmSim sim(options);
+    const auto last_of_zone = [&](std::size_t zone) {
+        Duration last{};
+        for (std::size_t n = 2 - zone; n <= options.nodes; n += 2) {
+            REQUIRE(sim.outcome(n).completed);
+            last = std::max(last, sim.outcome(n).took);
+        }
+        return seconds_of(last) / seconds_of(sim.bound());
+    };
+    SUBCASE("all links are equal") {
+        sim.run(60s);
+        CHECK(last_of_zone(0) < 1.25);
+        CHECK(sim.came_back() < 0.1);
+    }
+    SUBCASE("the nodes beside the source take a tenth") {
+        for (std::size_t n = 2; n <= options.nodes; n += 2) sim.fault(n).downlink = 0.1;
+        sim.run(60s);
+        CHECK(last_of_zone(1) < 7);  // 9.7 when they alone had offers
+    }
+}
+
 TEST_CASE("a blob crosses a thin link between two zones about once" * doctest::test_suite("long")) {
     // It crossed 4.5 times, and both zones took that much longer than the link allows.
     SwarmSim sim(two_zones(47, 0.5));
