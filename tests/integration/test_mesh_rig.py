@@ -91,6 +91,22 @@ def test_a_registry_may_stand_beside_a_slow_copy():
     check(0.5 < sent < 1.1, f"the registry sent most of it, once: {said}")
 
 
+def test_blobs_of_a_few_chunks_three_at_a_time_do_not_all_come_from_their_source():
+    """It sent them three times."""
+    rig = start("--nodes", "6", "--rate", "20", "--size", "0.5", "--blobs", "12", "--at-once", "3")
+    said = rig.communicate(timeout=120 * PATIENCE)[0]
+    equal(rig.returncode, 0, said)
+    check(float(re.search(r"^fastreg(?: +\S+){3} +(\S+)", said, re.M)[1]) < 2, said)
+
+
+def test_two_zones_with_one_link_between_them():
+    rig = start("--nodes", "8", "--rate", "20", "--size", "8", "--zone-link", "40")
+    said = rig.communicate(timeout=120 * PATIENCE)[0]
+    equal(rig.returncode, 0, said)
+    there = float(re.search(r"crossed ([\d.]+) times", said)[1])
+    check(1 <= there < 2, f"about once, and not once for each of four nodes: {said}")
+
+
 def test_the_profile_accounts_for_the_time_of_each_node():
     """From its own beginning, which for some is later."""
     rig = start("--rate", "20", "--size", "6", "--stagger", "0.5", "--profile")
