@@ -242,6 +242,17 @@ def blobs(node):
     return listed["blobs"] if isinstance(listed, dict) else listed
 
 
+def test_a_new_node_serves_a_pull_as_soon_as_it_says_ready():
+    """It answered 503 until it had dialled its seed, and Docker does not ask again."""
+    with Mesh(3) as mesh:
+        data = os.urandom(600_000)
+        digest = mesh[1].push_blob("team/app", data)
+        mesh[1].push_manifest("team/app", "v1", [data])
+        equal(mesh.add().get("/v2/team/app/manifests/v1").status, 200, "a tag")
+        equal(mesh.add().get(f"/v2/team/app/blobs/{digest}").body, data, "a blob")
+        mesh.add().push_blob("team/other", b"pushed at once")
+
+
 def test_sighup_reads_the_configuration_again():
     """A seed added to the file is dialled without a restart."""
     with Mesh(1) as mesh:

@@ -180,6 +180,20 @@ TEST_CASE("a node is ready when it may answer for repositories, not when its por
     CHECK(seeded.core.ready());  // the seed is not there: the first of its mesh
 }
 
+TEST_CASE("a new node keeps a question until its seeds have had time to answer, and no longer") {
+    // `docker pull` in the second after the start failed: it does not ask again after a 503.
+    LoneNode seeded({{"10.0.0.2", 7946}});
+    std::vector<std::string> refusals;
+    const auto note = [&](const auto& answer, auto...) { refusals.push_back(answer ? "" : answer.error().what); };
+    seeded.core.read_rows("team/app", repo::Query::one(repo::tag_key("v1")), note);
+    seeded.core.write_rows("team/app", {{repo::tag_key("v1"), std::nullopt}}, note);
+    seeded.pass(2900ms);
+    CHECK(refusals.empty());
+    seeded.pass(200ms);
+    REQUIRE(refusals.size() == 2);
+    for (const std::string& why : refusals) CHECK(why.find("none of its seeds") != std::string::npos);
+}
+
 TEST_CASE("a node that still copies the rows it owns is not ready, though it has met its mesh") {
     // After a power cut a load balancer would send everything to nodes that answer 503 for every repository.
     Disk disk(1);

@@ -166,6 +166,8 @@ class Core final : private transfer::LocalBlobs {
     /// `then`: also when the disk has refused them.
     void save_peers(std::function<void()> then = {});
     [[nodiscard]] Status may_speak() const;
+    /// It may not speak yet, but has only just begun to dial its seeds: a question is worth keeping.
+    [[nodiscard]] bool about_to_join() const;
     void note_caught_up();
     void note_whole();
 
@@ -220,6 +222,7 @@ class Core final : private transfer::LocalBlobs {
     std::vector<repo::Send> summaries_held_;  // until those are over
     std::uint64_t whole_changes_ = 0;  // of the owners that repo remembers; saved with the peers
     Instant alone_until_;
+    Instant joins_until_;
     std::map<Endpoint, Member> remembered_;  // from the run before, and not met in this one
     [[nodiscard]] bool unmet() const;
     Instant unmet_from_;         // without another member by then the seeds are looked at

@@ -15,6 +15,8 @@ constexpr Duration kSavePeersEvery = 60s;
 constexpr Duration kSavePeersSoon = 1s;  // after a change
 /// A new node that was given seeds and has met none of them may be the first of its mesh.
 constexpr Duration kAloneAfter = 30s;
+/// By then a seed that runs has been dialled twice.
+constexpr Duration kJoinsWithin = 3s;
 constexpr std::size_t kJoinedByHandMax = 16;
 constexpr std::size_t kPeersSaved = 64;
 constexpr std::size_t kOwnersSaved = 256;  // with whom this node owns rows, beside them
@@ -95,6 +97,7 @@ void Core::start(const std::vector<Endpoint>& seeds) {
     }
     member_changed(self);
     if (known.empty() && !seeds.empty()) alone_until_ = parts_.now() + kAloneAfter;
+    joins_until_ = parts_.now() + kJoinsWithin;
     judge_seeds_until_ = parts_.now() + (known.empty() ? kAloneAfter : kDeadOwnerGrace);
     unmet_from_ = parts_.now() + kMeetWithin;
     later_.emplace(unmet_from_, [this] {
@@ -304,6 +307,8 @@ Status Core::may_speak() const {
     return fail(Errc::unavailable, "this node has met none of its seeds yet; try again, or look at "
                                    "the seeds of its configuration");
 }
+
+bool Core::about_to_join() const { return parts_.now() < joins_until_ && !held_back_ && !may_speak(); }
 
 void Core::note_caught_up() {
     if (caught_up_ || !started_) return;

@@ -8,6 +8,7 @@ namespace fastreg::node {
 namespace {
 
 constexpr Duration kEraseAgain = 60s;  // after an error of the disk
+constexpr Duration kJoinedYet = 100ms;  // so often a question of a new node looks
 constexpr std::size_t kSummariesHeld = 1024;  // more count as lost, and are asked for again
 
 store::Row to_store(const repo::Row& row) {
@@ -38,6 +39,9 @@ void Core::load_rows() {
 }
 
 void Core::read_rows(std::string_view repository, repo::Query query, RowsAnswer answer) {
+    if (about_to_join()) {
+        return later(kJoinedYet, [=, this, name = std::string(repository)] { read_rows(name, query, answer); });
+    }
     if (auto status = may_speak(); !status) return answer(tl::unexpected<Error>(status.error()), false);
     const repo::Token token = next_token_++;
     reads_.emplace(token, std::move(answer));
@@ -47,6 +51,9 @@ void Core::read_rows(std::string_view repository, repo::Query query, RowsAnswer 
 
 void Core::write_rows(std::string_view repository, std::vector<repo::Change> changes,
                       WriteAnswer answer) {
+    if (about_to_join()) {
+        return later(kJoinedYet, [=, this, name = std::string(repository)] { write_rows(name, changes, answer); });
+    }
     if (auto status = may_speak(); !status) return answer(std::move(status));
     const repo::Token token = next_token_++;
     writes_.emplace(token, [this, name = std::string(repository), answer = std::move(answer)](Status written) {

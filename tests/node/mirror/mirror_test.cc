@@ -210,7 +210,7 @@ TEST_CASE("while nobody can say whether a layer is private, it is taken to be") 
         std::optional<Result<bool>> others;
         PrivateMarks marks(node.core);
         marks.look("quay.io", digest_of(HashAlg::sha256, as_bytes("a layer")), [&](auto said) { others = said; });
-        node.pass(10ms);
+        node.pass(4s);  // a new node waits for its seeds first
         REQUIRE(others);
         REQUIRE(*others);
         return **others;
