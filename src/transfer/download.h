@@ -246,6 +246,8 @@ class Download {
     /// have come further meanwhile.
     [[nodiscard]] bool faster_alone(Instant now, Duration crossing) const;
     [[nodiscard]] std::size_t asked_abroad() const;
+    /// Of all downloads (load_abroad.h), where this one would queue behind it: at its own neighbours, unless slow.
+    [[nodiscard]] std::size_t load_abroad() const;
     [[nodiscard]] bool room_abroad() const;
     /// It has the chunk, and is near or it is for this node to fetch it from there.
     [[nodiscard]] bool gives(const Neighbour& neighbour, ChunkIndex chunk) const;

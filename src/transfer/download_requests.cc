@@ -32,7 +32,7 @@ Request& Download::begin_request(Instant now, const NodeId& node, ChunkIndex chu
     picker_.close(chunk);
     Request& request = requests_.add(now, context_, node, chunk);
     request.extra = extra;
-    if (!context_.near(node)) request.abroad = context_.abroad.on_asked(zone_share_.fraction());
+    if (!context_.near(node)) request.abroad = context_.abroad.on_asked(node, zone_share_.fraction());
     request.stalled = is_stalled(now, node);
     return request;
 }

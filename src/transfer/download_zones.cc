@@ -14,6 +14,8 @@ constexpr int kSpreadWithin = 8;  // tau: from the node that fetched a chunk to 
 constexpr int kCrossWithin = 3;   // times what a chunk from there takes
 /// Times. A gateway that looks too soon has one chunk cross twice, not all.
 constexpr int kGatewaysSooner = 2;
+/// Times the quickest far peer. Such a one is slow by itself, and not by the link that they share.
+constexpr int kSlowByItself = 12;
 constexpr std::size_t kManySources = SIZE_MAX;  // none of them gets a whole pipeline
 constexpr unsigned kPacedSlack = 2;  // times: who gets half of what its limit allows does not fetch for others
 
@@ -161,7 +163,7 @@ bool Download::is_near(Instant now, ChunkIndex chunk) const {
 bool Download::faster_alone(Instant now, Duration crossing) const {
     const ChunkIndex first = have_.first_missing();
     if (!abroad_.chunks.has(first) || zone_share_.has(first)) return false;
-    if (asked_abroad() > 0 || context_.abroad.any()) return false;
+    if (asked_abroad() > 0 || load_abroad() > 0) return false;
     // On a link that is full each chunk takes long, and many arrive meanwhile: more fetchers would only slow it down.
     const auto alone = crossing.count() == 0 ? 1 : (now - abroad_.at) / crossing;
     if (have_.set_count() < abroad_.had + alone) return true;
@@ -176,9 +178,25 @@ std::size_t Download::asked_abroad() const {
     }));
 }
 
+std::size_t Download::load_abroad() const {
+    const auto service_of = [&](const NodeId& node) {
+        const Peer* peer = context_.find_peer(node);
+        return peer == nullptr ? Duration{} : peer->service();
+    };
+    Duration quickest = Duration::max();
+    for (const auto& [node, neighbour] : swarm_.all()) {
+        if (neighbour.far && service_of(node).count() > 0) quickest = std::min(quickest, service_of(node));
+    }
+    std::size_t load = 0;
+    for (const auto& [node, requests] : context_.abroad.by_peer()) {
+        if (swarm_.find(node) != nullptr && service_of(node) / kSlowByItself <= quickest) load += requests;
+    }
+    return load;
+}
+
 /// Whole pipelines of all nodes would queue at the link between the zones, for longer than a peer may be silent.
 bool Download::room_abroad() const {
-    if (zone_share_.fraction() < 1 && !context_.abroad.has_room(outstanding_limit())) return false;
+    if (zone_share_.fraction() < 1 && load_abroad() >= 2 * outstanding_limit()) return false;
     return static_cast<double>(asked_abroad()) < 2 * zone_share_.fraction() * static_cast<double>(outstanding_limit());
 }
 

@@ -3,30 +3,33 @@
 #pragma once
 
 #include <cstddef>
+#include <map>
 #include <utility>
+
+#include "base/ids.h"
 
 namespace fastreg::transfer {
 
 class LoadAbroad {
   public:
     /// `fraction`: the share of its download, above 0. Gives what on_ended() takes.
-    [[nodiscard]] std::size_t on_asked(double fraction) {
+    [[nodiscard]] std::size_t on_asked(const NodeId& peer, double fraction) {
         const std::size_t weight = fraction < 1 ? static_cast<std::size_t>(1 / fraction) : 0;
-        load_ += weight;
+        if (weight > 0) load_[peer] += weight;
         return weight;
     }
-    void on_ended(std::size_t weight) {
-        load_ -= weight;
-        freed_ = freed_ || weight > 0;
+    void on_ended(const NodeId& peer, std::size_t weight) {
+        if (weight == 0) return;
+        if ((load_.at(peer) -= weight) == 0) load_.erase(peer);
+        freed_ = true;
     }
-    /// The zone has two pipelines of `requests` there, however many blobs it wants.
-    [[nodiscard]] bool has_room(std::size_t requests) const { return load_ < 2 * requests; }
-    [[nodiscard]] bool any() const { return load_ > 0; }
+    /// In requests of the whole zone.
+    [[nodiscard]] const std::map<NodeId, std::size_t>& by_peer() const { return load_; }
     /// Since the last call: any download may ask now.
     [[nodiscard]] bool was_freed() { return std::exchange(freed_, false); }
 
   private:
-    std::size_t load_ = 0;
+    std::map<NodeId, std::size_t> load_;  // none is zero
     bool freed_ = false;
 };
 

@@ -28,7 +28,7 @@ void Requests::remove(Context& context, RequestId id) {
     if (it == all_.end()) return;
     uncount(context, *it);
     if (it->at_peer) context.on_request_ended(it->from);
-    context.abroad.on_ended(it->abroad);
+    context.abroad.on_ended(it->from, it->abroad);
     all_.erase(it);
 }
 
@@ -40,7 +40,7 @@ Request* Requests::find(const NodeId& from, RequestId id) {
 void Requests::landed(Context& context, Request& request) {
     uncount(context, request);
     if (request.at_peer) context.on_request_ended(request.from);
-    context.abroad.on_ended(std::exchange(request.abroad, 0));
+    context.abroad.on_ended(request.from, std::exchange(request.abroad, 0));
     request.at_peer = false;
     request.stale = false;
 }
