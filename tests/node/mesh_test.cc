@@ -194,6 +194,25 @@ TEST_CASE("a new node keeps a question until its seeds have had time to answer, 
     for (const std::string& why : refusals) CHECK(why.find("none of its seeds") != std::string::npos);
 }
 
+TEST_CASE("a node that has just sent chunks asks owners again that have not answered") {
+    // Its question stood behind those on a slow uplink, and the pull of its own client failed.
+    LoneNode node;
+    for (unsigned n = 2; n <= 9; ++n) meet(node.core, n);
+    bool has_sent = false, refused = false;
+    SUBCASE("it has not") {}
+    SUBCASE("it has") {
+        node.core.on_serve_end(peer(2), 1, true);
+        has_sent = true;
+    }
+    node.core.read_rows("team/app", repo::Query::one(repo::tag_key("v1")), [&](const auto& rows, bool) {
+        refused = !rows;
+    });
+    node.pass(2500ms);
+    CHECK(refused == !has_sent);
+    node.pass(30s);
+    CHECK(refused);
+}
+
 TEST_CASE("a node that still copies the rows it owns is not ready, though it has met its mesh") {
     // After a power cut a load balancer would send everything to nodes that answer 503 for every repository.
     Disk disk(1);

@@ -173,6 +173,9 @@ class Core final : private transfer::LocalBlobs {
 
     // core/rows.cc
     void load_rows();
+    void ask_owners(std::string_view repository, repo::Query query, RowsAnswer answer);
+    /// Again, until `end`, when they did not answer and this node's own uplink may be the reason.
+    void read_behind_chunks(const std::string& repository, const repo::Query& query, RowsAnswer answer, Instant end);
     void act(repo::Action& action);
     void persist(repo::Persist& action);
     /// Until the disk has done it.
@@ -223,6 +226,7 @@ class Core final : private transfer::LocalBlobs {
     std::uint64_t whole_changes_ = 0;  // of the owners that repo remembers; saved with the peers
     Instant alone_until_;
     Instant joins_until_;
+    std::optional<Instant> served_at_;  // the last end of a chunk that was sent, or not
     std::map<Endpoint, Member> remembered_;  // from the run before, and not met in this one
     [[nodiscard]] bool unmet() const;
     Instant unmet_from_;         // without another member by then the seeds are looked at

@@ -122,6 +122,7 @@ void Core::on_fetch_bytes(NodeId from, RequestId request, std::uint64_t bytes) {
 }
 
 void Core::on_serve_end(NodeId to, RequestId request, bool ok) {
+    served_at_ = parts_.now();
     parts_.transfer.on_served(parts_.now(), to, request, ok, parts_.transfer_out);
     drain();
 }

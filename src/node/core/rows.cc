@@ -9,6 +9,9 @@ namespace {
 
 constexpr Duration kEraseAgain = 60s;  // after an error of the disk
 constexpr Duration kJoinedYet = 100ms;  // so often a question of a new node looks
+/// Three chunks at 100 kbit/s: so long a question may stand behind them on this node's uplink (docs/decisions/0080).
+constexpr Duration kChunksQueueFor = 30s;
+constexpr Duration kUnansweredAfter = 1s;  // a read that fails sooner has not waited for anybody
 constexpr std::size_t kSummariesHeld = 1024;  // more count as lost, and are asked for again
 
 store::Row to_store(const repo::Row& row) {
@@ -43,6 +46,22 @@ void Core::read_rows(std::string_view repository, repo::Query query, RowsAnswer 
         return later(kJoinedYet, [=, this, name = std::string(repository)] { read_rows(name, query, answer); });
     }
     if (auto status = may_speak(); !status) return answer(tl::unexpected<Error>(status.error()), false);
+    if (served_at_ && parts_.now() < *served_at_ + kChunksQueueFor) {
+        return read_behind_chunks(std::string(repository), query, std::move(answer), parts_.now() + kChunksQueueFor);
+    }
+    ask_owners(repository, std::move(query), std::move(answer));
+}
+
+void Core::read_behind_chunks(const std::string& repository, const repo::Query& query, RowsAnswer answer, Instant end) {
+    const Instant late = parts_.now() + kUnansweredAfter;
+    ask_owners(repository, query, [=, this, answer = std::move(answer)](auto rows, bool more) {
+        const Instant now = parts_.now();
+        if (!rows && now >= late && now < end) return read_behind_chunks(repository, query, answer, end);
+        answer(std::move(rows), more);
+    });
+}
+
+void Core::ask_owners(std::string_view repository, repo::Query query, RowsAnswer answer) {
     const repo::Token token = next_token_++;
     reads_.emplace(token, std::move(answer));
     parts_.repo.get(parts_.now(), token, repository, std::move(query), parts_.repo_out);
