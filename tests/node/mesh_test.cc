@@ -204,10 +204,12 @@ TEST_CASE("a node that has just sent chunks asks owners again that have not answ
         node.core.on_serve_end(peer(2), 1, true);
         has_sent = true;
     }
-    node.core.read_rows("team/app", repo::Query::one(repo::tag_key("v1")), [&](const auto& rows, bool) {
-        refused = !rows;
-    });
+    bool briefly_refused = false;
+    const auto query = repo::Query::one(repo::blob_key(Digest{}));
+    node.core.read_rows("team/app", query, Core::Wait::behind_chunks, [&](const auto& rows, bool) { refused = !rows; });
+    node.core.read_rows("team/other", query, [&](const auto& rows, bool) { briefly_refused = !rows; });
     node.pass(2500ms);
+    CHECK(briefly_refused);
     CHECK(refused == !has_sent);
     node.pass(30s);
     CHECK(refused);

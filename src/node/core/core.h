@@ -87,7 +87,13 @@ class Core final : private transfer::LocalBlobs {
     void tell(const NodeId& to, const wire::NodeMessage& message);
 
     // Questions and work for the registry and the admin listener.
-    void read_rows(std::string_view repository, repo::Query query, RowsAnswer answer);
+    void read_rows(std::string_view repository, repo::Query query, RowsAnswer answer) {
+        read_rows(repository, std::move(query), Wait::briefly, std::move(answer));
+    }
+    /// `behind_chunks`: a node that has just sent some asks for 30 s, when the owners do not answer. For a client's
+    /// next layer (docs/decisions/0080).
+    enum class Wait { briefly, behind_chunks };
+    void read_rows(std::string_view repository, repo::Query query, Wait wait, RowsAnswer answer);
     void write_rows(std::string_view repository, std::vector<repo::Change> changes, WriteAnswer answer);
     /// A blob of a client is durable here: tells the directory and starts its copies.
     void on_pushed(const Digest& digest, std::uint64_t size, std::string client = {});

@@ -41,12 +41,12 @@ void Core::load_rows() {
     parts_.repo.load(parts_.net.wall_ms(), std::move(rows));
 }
 
-void Core::read_rows(std::string_view repository, repo::Query query, RowsAnswer answer) {
+void Core::read_rows(std::string_view repository, repo::Query query, Wait wait, RowsAnswer answer) {
     if (about_to_join()) {
-        return later(kJoinedYet, [=, this, name = std::string(repository)] { read_rows(name, query, answer); });
+        return later(kJoinedYet, [=, this, name = std::string(repository)] { read_rows(name, query, wait, answer); });
     }
     if (auto status = may_speak(); !status) return answer(tl::unexpected<Error>(status.error()), false);
-    if (served_at_ && parts_.now() < *served_at_ + kChunksQueueFor) {
+    if (wait == Wait::behind_chunks && served_at_ && parts_.now() < *served_at_ + kChunksQueueFor) {
         return read_behind_chunks(std::string(repository), query, std::move(answer), parts_.now() + kChunksQueueFor);
     }
     ask_owners(repository, std::move(query), std::move(answer));

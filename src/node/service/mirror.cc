@@ -77,14 +77,15 @@ const r::Answer& stopping() {
 }  // namespace
 
 /// `then` gets the repository of the name's rows, and whether upstream stands behind it.
-void Service::resolve(const Name& name, Sight sight, std::function<void(std::string, bool)> then) {
+void Service::resolve(const Name& name, Sight sight, Core::Wait wait, std::function<void(std::string, bool)> then) {
     if (!name.registry.empty() || !name.ns.empty()) return then(*mirror_->rows_of(name, sight.for_users), true);
     if (name.repository.starts_with(r::kOwnMark)) return then(name.repository, false);  // of no other registry
     // A deleted row says so, too: who deleted the last image of a name does not want a stranger's in its place.
     repo::Query any = repo::Query::prefix({}, {}, 1);
     any.deleted = true;
     core_.read_rows(
-        name.repository, any, [this, name, sight, then = std::move(then)](Result<std::vector<repo::Row>> rows, bool) {
+        name.repository, any, wait,
+        [this, name, sight, then = std::move(then)](Result<std::vector<repo::Row>> rows, bool) {
             const bool ours = !rows || !rows->empty() || mirror_ == nullptr;  // an error is said by the next question
             const auto theirs = ours || !sight.default_upstream
                                     ? std::nullopt
@@ -98,7 +99,7 @@ OnAnswer Service::in_time(OnAnswer answer) { return deadlines_.limit(mirror_->de
 void Service::look_up(r::GetManifest ask, Sight sight, OnAnswer answer) {
     if (!ask.name.ns.empty()) answer = with_field(std::move(answer), "OCI-Namespace", ask.name.ns);
     const Name asked = ask.name;
-    resolve(asked, sight,
+    resolve(asked, sight, Core::Wait::briefly,
             [this, ask = std::move(ask), answer = std::move(answer)](std::string repository, bool mirrored) mutable {
                 ask.name = {{}, std::move(repository), {}};
                 if (!mirrored) return get_manifest(std::move(ask), std::move(answer));
@@ -113,7 +114,7 @@ void Service::look_up(r::GetBlob ask, Sight sight, OnAnswer answer) {
     }
     if (!ask.name.ns.empty()) answer = with_field(std::move(answer), "OCI-Namespace", ask.name.ns);
     const Name asked = ask.name;
-    resolve(asked, sight,
+    resolve(asked, sight, Core::Wait::behind_chunks,
             [this, ask = std::move(ask), answer = std::move(answer)](std::string repository, bool mirrored) mutable {
                 ask.name = {{}, std::move(repository), {}};
                 if (!mirrored) return get_blob(std::move(ask), std::move(answer));
@@ -125,7 +126,7 @@ void Service::look_up(r::GetBlob ask, Sight sight, OnAnswer answer) {
 void Service::look_up(r::ListTags ask, Sight sight, OnAnswer answer) {
     if (!ask.name.ns.empty()) answer = with_field(std::move(answer), "OCI-Namespace", ask.name.ns);
     const Name asked = ask.name;
-    resolve(asked, sight,
+    resolve(asked, sight, Core::Wait::briefly,
             [this, ask = std::move(ask), answer = std::move(answer)](const std::string& repository, bool mirrored) {
                 if (!mirrored) return list_tags(ask, repository, answer);
                 list_mirrored(ask, repository, "tags/list?n=" + std::to_string(kUpstreamPage),
@@ -175,7 +176,7 @@ void Service::list_mirrored(const r::ListTags& ask,
 void Service::look_up(r::Referrers ask, Sight sight, OnAnswer answer) {
     if (!ask.name.ns.empty()) answer = with_field(std::move(answer), "OCI-Namespace", ask.name.ns);
     const Name asked = ask.name;
-    resolve(asked, sight,
+    resolve(asked, sight, Core::Wait::briefly,
             [this, ask = std::move(ask), answer = std::move(answer)](const std::string& repository, bool mirrored) {
                 if (!mirrored) return referrers(ask, repository, answer);
                 std::string path = "referrers/" + ask.digest.str();
@@ -275,8 +276,7 @@ void Service::get_mirrored(r::GetBlob ask, bool may_ask, OnAnswer answer) {
     const std::string repository = ask.name.repository;
     const Digest digest = ask.digest;
     core_.read_rows(
-        repository,
-        repo::Query::one(repo::blob_key(digest)),
+        repository, repo::Query::one(repo::blob_key(digest)), Core::Wait::behind_chunks,
         [this, ask = std::move(ask), may_ask, answer = std::move(answer)](Result<std::vector<repo::Row>> rows, bool) {
             if (!rows) return say(answer, refusal(rows.error(), r::ErrorCode::blob_unknown));
             if (mirror_ == nullptr) return say(answer, stopping());

@@ -204,7 +204,7 @@ class Service {
     void drop_upload(const registry::UploadId& id);
 
     // service/mirror.cc
-    void resolve(const Name& name, Sight sight, std::function<void(std::string, bool)> then);
+    void resolve(const Name& name, Sight sight, Core::Wait wait, std::function<void(std::string, bool)> then);
     void look_up(registry::GetManifest ask, Sight sight, OnAnswer answer);
     void look_up(registry::GetBlob ask, Sight sight, OnAnswer answer);
     void look_up(registry::ListTags ask, Sight sight, OnAnswer answer);
