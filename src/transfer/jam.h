@@ -25,6 +25,8 @@ class Jam {
     [[nodiscard]] bool holds_up(Instant now, Duration without_source, Duration stood) const {
         return now < until_ && stood >= kAfter && without_source >= kAfter && without_source < kLongest;
     }
+    /// How long a wait that began at `since` may be this node's own fault. In the past, where nobody suspects it.
+    [[nodiscard]] Instant excuses_until(Instant since) const { return std::min(until_, since + kLongest); }
     /// A peer that was found silent or slow at that time may have got the request late, or never.
     [[nodiscard]] bool explains(Instant found) const {
         return until_ != Instant{} && found >= since_ - kAround && found < until_ - kLasts + kAround;

@@ -379,6 +379,8 @@ bool Transfer::convicted(Instant now, const NodeId& node) const {
     return peer != nullptr && peer->convicted(now);
 }
 
+Instant Transfer::jam_excuses_until(Instant since) const { return impl_->context.jam.excuses_until(since); }
+
 bool Transfer::overdue(Instant now, const NodeId& node) const {
     const Peer* peer = impl_->context.find_peer(node);
     return peer != nullptr && peer->overdue(now);

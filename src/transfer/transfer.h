@@ -211,6 +211,8 @@ class Transfer {
     [[nodiscard]] std::optional<DownloadView> explain(Instant now, const Digest& digest) const;
     /// Nodes that are asked for nothing at present, because of what they sent or claimed.
     [[nodiscard]] std::vector<Quarantine> quarantines(Instant now) const;
+    /// See Jam::excuses_until().
+    [[nodiscard]] Instant jam_excuses_until(Instant since) const;
     /// In quarantine for a lie that is proven.
     [[nodiscard]] bool convicted(Instant now, const NodeId& node) const;
     /// In the last minute it has left a request unanswered for as long as a silent link is kept.

@@ -211,6 +211,11 @@ def test_a_node_whose_words_wait_for_seconds_in_its_uplink_finishes_too():
     survived("slow", "--nodes", "12", "--rate", "10", "--size", "4", "--at", "0.5")
 
 
+def test_a_mirror_with_such_an_uplink_gives_its_client_the_next_layers():
+    """It answered 503, in six runs of six."""
+    survived("slow", "--nodes", "12", "--rate", "10", "--size", "0.2", "--blobs", "24", "--at-once", "3", "--registry")
+
+
 def test_a_node_whose_disk_gives_other_bytes_is_named_and_the_others_finish():
     survived("wrong", "--nodes", "8", "--rate", "30", "--size", "16", "--at", "0.6")
 

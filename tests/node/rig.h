@@ -160,6 +160,13 @@ inline void keep_alive(Core& core, unsigned n, BootEpoch epoch = 1) {
     core.on_frame(peer(n), wire::Purpose::gossip, wire::encode(wire::GossipMessage{wire::Updates{}, {alive}}));
 }
 
+/// The node hears that peer 2 suspects it.
+inline void hear_suspicion(Core& core) {
+    wire::Claim claim{.subject = core.gossip().self(), .from = peer(2)};
+    claim.subject.state = MemberState::suspect;
+    core.on_frame(peer(2), wire::Purpose::gossip, wire::encode(wire::GossipMessage{wire::Updates{}, {claim}}));
+}
+
 /// A digest like this one that the node keeps no list of itself: of its holders it has to ask others.
 inline Digest in_shard_of_others(const Core& core, Digest digest) {
     const auto owns = [&] { return std::ranges::count(core.directory().owners(digest), core.gossip().self().id) > 0; };

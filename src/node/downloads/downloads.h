@@ -77,8 +77,9 @@ class Downloads {
     /// gives what was told only until move_stream(), and close_stream() is called after the last news too.
     /// Errc::busy when that memory is used up, or the blob is on its way with another size.
     /// `patience`: Errc::timeout when there is no first byte, and nobody gave anything of the blob for so long, nor in
-    /// the first minute of its siblings (FirstHand::sibling_came); it goes on coming for who asks again. 0: however
-    /// long it takes. `waited`: of it before this call; a second is left.
+    /// the first minute of its siblings (FirstHand::sibling_came), and this node's uplink is not in doubt
+    /// (transfer/jam.h); it goes on coming for who asks again. 0: however long it takes. `waited`: of it before this
+    /// call; a second is left.
     StreamId open_stream(const Digest& digest, std::uint64_t size, std::uint64_t begin,
                          std::uint64_t end, OnNews on_news, Duration patience = {}, Duration waited = {});
     /// A blob of at most Store::kSmallMax that there was no room to keep: its bytes, which have the digest.

@@ -81,7 +81,7 @@ void Downloads::on_deadline(Instant now) {
         const Instant since = std::max(stream.since, first_hand_.queued_until(stream.digest));
         const Instant sibling = std::min(first_hand_.sibling_came(stream.digest), since + kBehindSiblingsMost);
         const Instant gave = held_back ? now : std::max({moved, sibling, first_hand_.gave(stream.digest, id)});
-        const Instant until = gave + stream.patience;
+        const Instant until = std::max(gave + stream.patience, parts_.transfer.jam_excuses_until(stream.since));
         if (until > now) {
             impatient_.emplace(until, id);
             continue;

@@ -19,6 +19,8 @@ constexpr std::size_t kUpstreamTagsMax = 50'000;  // of one repository; more are
 constexpr std::size_t kReferrersPagesMax = 100;   // joined
 constexpr std::uint64_t kRangeFirstMax = 4U << 20U;
 constexpr std::uint64_t kSoonHere = 4U << 20U;  // the beginning of a blob is here as soon as anything
+constexpr Duration kAgainInJam = 2s;
+constexpr const char* kStops = "this node stops; ask another one";
 
 /// Upstream's word: what is not there is 404, so that a client asks elsewhere; all else is 503.
 r::Answer upstream_said(const Error& error, r::ErrorCode missing) {
@@ -69,29 +71,29 @@ r::Answer list_breaks_off() {
 }
 
 const r::Answer& stopping() {
-    static const r::Answer answer =
-        r::error_answer(r::make_error(r::ErrorCode::unavailable, "this node stops; ask another one"));
+    static const r::Answer answer = r::error_answer(r::make_error(r::ErrorCode::unavailable, kStops));
     return answer;
 }
 
 }  // namespace
 
-/// `then` gets the repository of the name's rows, and whether upstream stands behind it.
-void Service::resolve(const Name& name, Sight sight, Core::Wait wait, std::function<void(std::string, bool)> then) {
-    if (!name.registry.empty() || !name.ns.empty()) return then(*mirror_->rows_of(name, sight.for_users), true);
-    if (name.repository.starts_with(r::kOwnMark)) return then(name.repository, false);  // of no other registry
+void Service::resolve(const Name& name, Sight sight, Core::Wait wait, std::function<void(Result<Resolved>)> then) {
+    if (!name.registry.empty() || !name.ns.empty()) {
+        return then(Resolved{*mirror_->rows_of(name, sight.for_users), true});
+    }
+    const bool may_be_theirs = sight.default_upstream && !name.repository.starts_with(r::kOwnMark);
+    auto theirs = may_be_theirs ? mirror_->rows_of_default(name.repository, sight.for_users) : std::nullopt;
+    if (!theirs) return then(Resolved{name.repository, false});
     // A deleted row says so, too: who deleted the last image of a name does not want a stranger's in its place.
     repo::Query any = repo::Query::prefix({}, {}, 1);
     any.deleted = true;
-    core_.read_rows(
-        name.repository, any, wait,
-        [this, name, sight, then = std::move(then)](Result<std::vector<repo::Row>> rows, bool) {
-            const bool ours = !rows || !rows->empty() || mirror_ == nullptr;  // an error is said by the next question
-            const auto theirs = ours || !sight.default_upstream
-                                    ? std::nullopt
-                                    : mirror_->rows_of_default(name.repository, sight.for_users);
-            then(theirs.value_or(name.repository), theirs.has_value());
-        });
+    core_.read_rows(name.repository, any, wait,
+                    [this, ours = name.repository, theirs = std::move(*theirs),
+                     then = std::move(then)](Result<std::vector<repo::Row>> rows, bool) {
+                        if (!rows) return then(tl::unexpected<Error>(rows.error()));
+                        if (mirror_ == nullptr && rows->empty()) return then(fail(Errc::unavailable, kStops));
+                        then(rows->empty() ? Resolved{theirs, true} : Resolved{ours, false});
+                    });
 }
 
 OnAnswer Service::in_time(OnAnswer answer) { return deadlines_.limit(mirror_->deadline(), std::move(answer)); }
@@ -100,9 +102,10 @@ void Service::look_up(r::GetManifest ask, Sight sight, OnAnswer answer) {
     if (!ask.name.ns.empty()) answer = with_field(std::move(answer), "OCI-Namespace", ask.name.ns);
     const Name asked = ask.name;
     resolve(asked, sight, Core::Wait::briefly,
-            [this, ask = std::move(ask), answer = std::move(answer)](std::string repository, bool mirrored) mutable {
-                ask.name = {{}, std::move(repository), {}};
-                if (!mirrored) return get_manifest(std::move(ask), std::move(answer));
+            [this, ask = std::move(ask), answer = std::move(answer)](Result<Resolved> name) mutable {
+                if (!name) return say(answer, refusal(name.error(), r::ErrorCode::manifest_unknown));
+                ask.name = {{}, std::move(name->repository), {}};
+                if (!name->mirrored) return get_manifest(std::move(ask), std::move(answer));
                 get_mirrored(std::move(ask), in_time(std::move(answer)));
             });
 }
@@ -115,19 +118,34 @@ void Service::look_up(r::GetBlob ask, Sight sight, OnAnswer answer) {
     if (!ask.name.ns.empty()) answer = with_field(std::move(answer), "OCI-Namespace", ask.name.ns);
     const Name asked = ask.name;
     resolve(asked, sight, Core::Wait::behind_chunks,
-            [this, ask = std::move(ask), answer = std::move(answer)](std::string repository, bool mirrored) mutable {
-                ask.name = {{}, std::move(repository), {}};
-                if (!mirrored) return get_blob(std::move(ask), std::move(answer));
+            [this, ask = std::move(ask), answer = std::move(answer)](Result<Resolved> name) mutable {
+                if (!name) return say(answer, refusal(name.error(), r::ErrorCode::blob_unknown));
+                ask.name = {{}, std::move(name->repository), {}};
+                if (!name->mirrored) return get_blob(std::move(ask), std::move(answer));
                 const Duration patience = mirror_->patience() + core_.time_in_line();
                 get_mirrored(std::move(ask), true, with_patience(std::move(answer), core_, patience));
             });
+}
+
+// A client of this host could not ask elsewhere: it has the same uplink (docs/decisions/0081).
+void Service::look_up_through_jam(const r::GetBlob& ask, Sight sight, Instant since, OnAnswer answer) {
+    look_up(ask, sight, [=, this, answer = std::move(answer)](ServiceAnswer said) {
+        const auto* const refused = std::get_if<r::Answer>(&said.what);
+        const bool unavailable = refused != nullptr && refused->head.status == 503;
+        if (!unavailable || core_.now() >= core_.transfer().jam_excuses_until(since)) return answer(std::move(said));
+        core_.later(kAgainInJam, [=, this] {
+            mirror_ == nullptr ? say(answer, stopping()) : look_up_through_jam(ask, sight, since, answer);
+        });
+    });
 }
 
 void Service::look_up(r::ListTags ask, Sight sight, OnAnswer answer) {
     if (!ask.name.ns.empty()) answer = with_field(std::move(answer), "OCI-Namespace", ask.name.ns);
     const Name asked = ask.name;
     resolve(asked, sight, Core::Wait::briefly,
-            [this, ask = std::move(ask), answer = std::move(answer)](const std::string& repository, bool mirrored) {
+            [this, ask = std::move(ask), answer = std::move(answer)](const Result<Resolved>& name) {
+                if (!name) return say(answer, refusal(name.error(), r::ErrorCode::name_unknown));
+                const auto& [repository, mirrored] = *name;
                 if (!mirrored) return list_tags(ask, repository, answer);
                 list_mirrored(ask, repository, "tags/list?n=" + std::to_string(kUpstreamPage),
                               std::make_shared<std::set<std::string>>(), in_time(answer));
@@ -177,7 +195,9 @@ void Service::look_up(r::Referrers ask, Sight sight, OnAnswer answer) {
     if (!ask.name.ns.empty()) answer = with_field(std::move(answer), "OCI-Namespace", ask.name.ns);
     const Name asked = ask.name;
     resolve(asked, sight, Core::Wait::briefly,
-            [this, ask = std::move(ask), answer = std::move(answer)](const std::string& repository, bool mirrored) {
+            [this, ask = std::move(ask), answer = std::move(answer)](const Result<Resolved>& name) {
+                if (!name) return say(answer, refusal(name.error(), r::ErrorCode::name_unknown));
+                const auto& [repository, mirrored] = *name;
                 if (!mirrored) return referrers(ask, repository, answer);
                 std::string path = "referrers/" + ask.digest.str();
                 if (goes_on_there(ask)) {

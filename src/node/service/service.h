@@ -204,9 +204,17 @@ class Service {
     void drop_upload(const registry::UploadId& id);
 
     // service/mirror.cc
-    void resolve(const Name& name, Sight sight, Core::Wait wait, std::function<void(std::string, bool)> then);
+    /// Where the rows of a name are, and whether upstream stands behind it.
+    struct Resolved {
+        std::string repository;
+        bool mirrored = false;
+    };
+    /// An error when its owners do not say whether it was pushed to here.
+    void resolve(const Name& name, Sight sight, Core::Wait wait, std::function<void(Result<Resolved>)> then);
     void look_up(registry::GetManifest ask, Sight sight, OnAnswer answer);
     void look_up(registry::GetBlob ask, Sight sight, OnAnswer answer);
+    /// The same, and again in place of a 503 while this node's own uplink may be the reason. `since`: the request.
+    void look_up_through_jam(const registry::GetBlob& ask, Sight sight, Instant since, OnAnswer answer);
     void look_up(registry::ListTags ask, Sight sight, OnAnswer answer);
     void look_up(registry::Referrers ask, Sight sight, OnAnswer answer);
     void get_mirrored(registry::GetManifest ask, OnAnswer answer);

@@ -103,6 +103,35 @@ TEST_CASE("a client that is given nothing hears so in time, and finds the blob w
     CHECK(node.origin.offsets.size() == 1);
 }
 
+TEST_CASE("a node that the members suspect keeps its client while it reaches no registry, but not for ever") {
+    // Its uplink was jammed by its own chunks, and after 8 s it said that nobody gave anything.
+    Puller node;
+    const Bytes blob = pattern(3'000'000);
+    BodyReader reader;
+    const auto jam = [&](int seconds) {
+        for (int second = 0; second < seconds; ++second) {
+            hear_suspicion(node.core);
+            if (node.origin.receiver != nullptr) node.origin.receiver->on_end(fail(Errc::timeout, "cannot connect"));
+            node.pass(1s);
+        }
+    };
+    node.follow(reader, blob);
+    jam(40);
+    REQUIRE_FALSE(reader.failed);
+    SUBCASE("it ends") {
+        node.pass(5s);
+        REQUIRE(node.origin.receiver != nullptr);
+        CHECK(node.origin.send(ByteView(blob)));
+        node.pass(1s);
+        reader.take(node.core);
+        CHECK(reader.bytes == blob);
+    }
+    SUBCASE("it does not") {
+        jam(61);
+        CHECK(reader.failed);
+    }
+}
+
 TEST_CASE("a registry that trickles does not keep its place among the fetches for ever") {
     // Twenty-four such connections kept every other blob from coming, for days.
     Puller node;

@@ -1,0 +1,107 @@
+// What clients are answered by a node whose words reach owners and registries late, or not at all.
+#include "node/mirror/mirror.h"
+#include "node/service/service.h"
+#include "tests/node/downloads/outside_rig.h"
+#include "wire/repo.h"
+
+using namespace fastreg;
+using namespace fastreg::node;
+using namespace fastreg::node::test;
+
+namespace {
+
+/// Cannot be connected to, until it is told that it can; then it has no blob.
+struct FarOrigin : FakeOrigin {
+    void blob_size(const std::string&, const Digest&, OnSize done) override {
+        ++asked;
+        done(reached ? fail(Errc::not_found, "no such blob") : fail(Errc::network, "cannot connect"));
+    }
+    bool reached = false;
+    int asked = 0;
+};
+
+struct Unheard : LoneNode {
+    Unheard() : mirror(core, {{"quay.io", &origin}}, {.first_is_default = true}), service(core, {.uploads = {}}) {}
+    void meet_owners() {
+        for (unsigned n = 2; n <= 9; ++n) meet(core, n);
+    }
+    void ask(registry::Route route) {
+        service.handle(std::move(route), {.loopback = true},
+                       [this](ServiceAnswer said) { status = std::get<registry::Answer>(said.what).head.status; });
+    }
+    void ask_for_blob() { ask(registry::GetBlob{name, digest_of(HashAlg::sha256, as_bytes("a layer")), false, {}, {}}); }
+    /// What was asked of the owners so far is lost; from now on they answer that they have no rows.
+    void be_heard_by_owners() {
+        net.sent.clear();
+        for (int i = 0; i < 300 && status == 0; ++i, pass(10ms)) {
+            for (const auto& [to, frame] : std::exchange(net.sent, {})) {
+                const auto message = wire::decode_repo(frame);
+                const auto* get = message ? std::get_if<wire::RepoGet>(&*message) : nullptr;
+                if (get == nullptr) continue;
+                wire::RepoGetReply none;
+                none.request = get->request;
+                core.on_frame(to, wire::Purpose::directory, wire::encode(wire::RepoMessage{none}));
+            }
+        }
+    }
+
+    const registry::Name name{{}, "team/app", {}};
+    FarOrigin origin;
+    Mirror mirror;
+    Service service;
+    int status = 0;
+};
+
+}  // namespace
+
+TEST_CASE_FIXTURE(Unheard, "a name of which the owners said nothing is not taken for one that was pushed to") {
+    // It was, and when they answered the next question an image of the mirrored registry was 404.
+    service.set_mirror(&mirror);
+    meet_owners();
+    SUBCASE("a manifest") { ask(registry::GetManifest{name, "v1", false, {}, {}}); }
+    SUBCASE("a blob") { ask_for_blob(); }
+    SUBCASE("its tags") { ask(registry::ListTags{name, {}, {}}); }
+    pass(2100ms);
+    be_heard_by_owners();
+    CHECK(status == 503);
+}
+
+TEST_CASE_FIXTURE(Unheard, "the question for a client's blob is asked again by a node that has just sent chunks") {
+    meet_owners();
+    int expected = 503;
+    SUBCASE("it has not") {}
+    SUBCASE("it has") {
+        core.on_serve_end(peer(2), 1, true);
+        expected = 404;  // the owners' word
+    }
+    ask_for_blob();
+    pass(2100ms);
+    be_heard_by_owners();
+    CHECK(status == expected);
+}
+
+TEST_CASE_FIXTURE(Unheard, "a mirror that the members suspect asks its registry again before it says 503") {
+    // With a hundredth of its uplink it failed its client's pull, which had no better road to the registry.
+    service.set_mirror(&mirror);
+    SUBCASE("a sound one says so at once") {
+        ask_for_blob();
+        pass(1s);
+        CHECK(status == 503);
+    }
+    SUBCASE("the jam ends") {
+        hear_suspicion(core);
+        ask_for_blob();
+        pass(20s);
+        REQUIRE(status == 0);
+        origin.reached = true;
+        pass(3s);
+        CHECK(status == 404);  // the registry's word
+    }
+    SUBCASE("it does not") {
+        hear_suspicion(core);
+        ask_for_blob();
+        for (int second = 0; second < 103; ++second, pass(1s)) hear_suspicion(core);
+        CHECK(status == 503);
+        CHECK(origin.asked <= 52);
+    }
+}
