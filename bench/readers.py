@@ -13,6 +13,7 @@ import urllib.parse
 import rig
 
 IDLE = 5  # seconds that a connection is made ahead at most: a node closes one on which nothing is asked
+WHY_MAX = 400  # bytes of a refusal's body that are shown
 
 
 class Get:
@@ -32,6 +33,13 @@ class Get:
     def ask(self):
         self.socket.sendall(f"GET {self.url.path} HTTP/1.1\r\nHost: {self.url.netloc}\r\n\r\n".encode())
 
+    def refusal(self, body):
+        """The status line, and the body that says why: that may come in a packet of its own."""
+        with contextlib.suppress(OSError):
+            self.socket.settimeout(0.5)
+            body = body or self.socket.recv(WHY_MAX)
+        return (self.head.partition(b"\r\n")[0] + b": " + body[:WHY_MAX]).decode(errors="replace")
+
     def read(self, room):
         """True after the last byte. Raises ConnectionError for a body that is cut, OSError for all else that is not the blob."""
         piece = room[:self.socket.recv_into(room)]
@@ -43,7 +51,7 @@ class Get:
             if not end:
                 return False
             if not re.match(rb"HTTP/1.1 200 .*\ncontent-length: %d(\r|$)" % len(self.data), head, re.I | re.S):
-                raise OSError(f"it was answered {head[:200]} {piece[:300]}")
+                raise OSError(f"{self.url.path} was answered {self.refusal(piece)}")
             self.got = 0
         if self.wrong is None and not self.data.startswith(piece, self.got):
             self.wrong = self.got
