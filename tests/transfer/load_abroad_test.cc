@@ -63,4 +63,26 @@ TEST_CASE_FIXTURE(OneOfEight, "blobs of the same far holders take turns, and one
     CHECK(asked_of({4, 5, 6}) > 0);
 }
 
+TEST_CASE_FIXTURE(OneOfEight, "what waits at a very slow far holder keeps no blob from a quick one beside it") {
+    const auto measure = [&](unsigned holder, Duration takes) {
+        REQUIRE(asked_of({holder}) > 0);
+        const FetchChunk first = all<FetchChunk>().front();
+        now = now + takes;
+        arrive(first);
+        core.cancel(now, digest, out);
+    };
+    bool is_asked = false;
+    measure(4, 10ms);
+    SUBCASE("five times as slow: that may be the link which they share") { measure(1, 50ms); }
+    SUBCASE("thirty times") {
+        measure(1, 300ms);
+        is_asked = true;
+    }
+    for (int blob = 0; blob < 8 && asked_of({1}) > 0; ++blob) continue;
+    REQUIRE(all<FetchChunk>().empty());
+    out.clear();
+    source(4);
+    CHECK(all<FetchChunk>().empty() == !is_asked);
+}
+
 }  // namespace fastreg::transfer
