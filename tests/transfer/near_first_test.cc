@@ -96,6 +96,15 @@ TEST_CASE("the copy in the own zone holds up nobody") {
     CHECK(sim.outcome(1).took < sim.bound() * 1.05);
 }
 
+TEST_CASE("a near copy at a seventh of the speed does not set the pace") {
+    BesideFullZone sim(4);
+    sim.make_complete(3);
+    sim.fault(3).uplink = 0.15;
+    sim.run(100s);
+    REQUIRE(sim.outcome(1).completed);
+    CHECK(sim.outcome(1).took < sim.bound() * 1.25);
+}
+
 TEST_CASE("a zone does not stand still for the share of one of its nodes") {
     // It stood for up to 4 s.
     BesideFullZone sim(15);
