@@ -29,7 +29,7 @@ struct Unheard : LoneNode {
         service.handle(std::move(route), {.loopback = true},
                        [this](ServiceAnswer said) { status = std::get<registry::Answer>(said.what).head.status; });
     }
-    void ask_for_blob() { ask(registry::GetBlob{name, digest_of(HashAlg::sha256, as_bytes("a layer")), false, {}, {}}); }
+    void ask_for_blob() { ask(registry::GetBlob{name, digest_of(HashAlg::sha256, as_bytes("layer")), false, {}, {}}); }
     /// What was asked of the owners so far is lost; from now on they answer that they have no rows.
     void be_heard_by_owners() {
         net.sent.clear();
