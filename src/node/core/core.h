@@ -90,8 +90,8 @@ class Core final : private transfer::LocalBlobs {
     void read_rows(std::string_view repository, repo::Query query, RowsAnswer answer) {
         read_rows(repository, std::move(query), Wait::briefly, std::move(answer));
     }
-    /// `behind_chunks`: a node that has just sent some asks for 30 s, when the owners do not answer. For a client's
-    /// next layer (docs/decisions/0080).
+    /// `behind_chunks`: when the owners do not answer, a node that has just sent some asks for 30 s, and one that the
+    /// members suspect for up to 100 s. For a client's next layer (docs/decisions/0080, 0081).
     enum class Wait { briefly, behind_chunks };
     void read_rows(std::string_view repository, repo::Query query, Wait wait, RowsAnswer answer);
     void write_rows(std::string_view repository, std::vector<repo::Change> changes, WriteAnswer answer);
@@ -180,8 +180,9 @@ class Core final : private transfer::LocalBlobs {
     // core/rows.cc
     void load_rows();
     void ask_owners(std::string_view repository, repo::Query query, RowsAnswer answer);
-    /// Again, until `end`, when they did not answer and this node's own uplink may be the reason.
-    void read_behind_chunks(const std::string& repository, const repo::Query& query, RowsAnswer answer, Instant end);
+    /// Again when they did not answer and this node's own uplink may be the reason. `since`: the first try.
+    void read_behind_chunks(const std::string& repository, const repo::Query& query, RowsAnswer answer, Instant since);
+    [[nodiscard]] bool may_stand_behind_chunks(Instant since) const;
     void act(repo::Action& action);
     void persist(repo::Persist& action);
     /// Until the disk has done it.

@@ -46,19 +46,23 @@ void Core::read_rows(std::string_view repository, repo::Query query, Wait wait, 
         return later(kJoinedYet, [=, this, name = std::string(repository)] { read_rows(name, query, wait, answer); });
     }
     if (auto status = may_speak(); !status) return answer(tl::unexpected<Error>(status.error()), false);
-    if (wait == Wait::behind_chunks && served_at_ && parts_.now() < *served_at_ + kChunksQueueFor) {
-        return read_behind_chunks(std::string(repository), query, std::move(answer), parts_.now() + kChunksQueueFor);
-    }
-    ask_owners(repository, std::move(query), std::move(answer));
+    if (wait == Wait::briefly) return ask_owners(repository, std::move(query), std::move(answer));
+    read_behind_chunks(std::string(repository), query, std::move(answer), parts_.now());
 }
 
-void Core::read_behind_chunks(const std::string& repository, const repo::Query& query, RowsAnswer answer, Instant end) {
+void Core::read_behind_chunks(const std::string& repository, const repo::Query& query, RowsAnswer answer,
+                              Instant since) {
     const Instant late = parts_.now() + kUnansweredAfter;
     ask_owners(repository, query, [=, this, answer = std::move(answer)](auto rows, bool more) {
-        const Instant now = parts_.now();
-        if (!rows && now >= late && now < end) return read_behind_chunks(repository, query, answer, end);
-        answer(std::move(rows), more);
+        if (rows || parts_.now() < late || !may_stand_behind_chunks(since)) return answer(std::move(rows), more);
+        read_behind_chunks(repository, query, answer, since);
     });
+}
+
+bool Core::may_stand_behind_chunks(Instant since) const {
+    const bool sends = parts_.transfer.uploads().active > 0 || (served_at_ && since < *served_at_ + kChunksQueueFor);
+    if (sends && parts_.now() < since + kChunksQueueFor) return true;
+    return parts_.now() < parts_.transfer.jam_excuses_until(since);
 }
 
 void Core::ask_owners(std::string_view repository, repo::Query query, RowsAnswer answer) {

@@ -181,6 +181,7 @@ class Downloads {
         std::uint64_t reserved = 0;  // of the memory for what passes through
         bool told_all = false;       // and still reads from that memory
         Duration patience{};         // until it has begun
+        Duration waited{};           // of that, before `since`
         /// The state of the hash at `ready`, by the chain that its bytes came by; empty before the first. The rest may
         /// come from another file and by another chain: where this link is the same, so were all bytes before it.
         Bytes link{};

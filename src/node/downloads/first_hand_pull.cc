@@ -256,8 +256,7 @@ void FirstHand::Pull::refuse(const Error& error) {
         return;
     }
     // Behind its own jammed uplink this node reaches no member either: that none has answered says nothing.
-    const bool unreached = error.code == Errc::network || error.code == Errc::timeout;
-    if (unreached && parts_.now() < parts_.transfer.jam_excuses_until(moved)) return;
+    if (is_unreached(error) && parts_.now() < parts_.transfer.jam_excuses_until(moved)) return;
     const auto view = parts_.transfer.status(digest_);
     const bool nobody = !view || std::ranges::all_of(view->neighbours, [](const auto& n) { return n.second == 0; });
     if (nobody) owner_.events_.failed(digest_, error);

@@ -19,6 +19,11 @@
 
 namespace fastreg::node {
 
+/// The registry has said nothing: the fault may be the road's, or this node's own.
+[[nodiscard]] inline bool is_unreached(const Error& error) {
+    return error.code == Errc::network || error.code == Errc::timeout;
+}
+
 class Origin {
   public:
     /// A fetch under way; ends without a word when it is destroyed.

@@ -24,6 +24,7 @@ StreamId Downloads::open_stream(const Digest& digest, std::uint64_t size, std::u
     Stream& stream = streams_[id];
     stream = {digest, begin, end, std::move(on_news), parts_.now(), false, begin, begin};
     stream.patience = patience;
+    stream.waited = waited;
     if (patience > Duration{}) impatient_.emplace(parts_.now() + std::max<Duration>(patience - waited, 1s), id);
     stream.size = size;
     join_download(id, stream);
@@ -81,7 +82,8 @@ void Downloads::on_deadline(Instant now) {
         const Instant since = std::max(stream.since, first_hand_.queued_until(stream.digest));
         const Instant sibling = std::min(first_hand_.sibling_came(stream.digest), since + kBehindSiblingsMost);
         const Instant gave = held_back ? now : std::max({moved, sibling, first_hand_.gave(stream.digest, id)});
-        const Instant until = std::max(gave + stream.patience, parts_.transfer.jam_excuses_until(stream.since));
+        const Instant jam_over = parts_.transfer.jam_excuses_until(stream.since - stream.waited);
+        const Instant until = std::max(gave + stream.patience, jam_over);
         if (until > now) {
             impatient_.emplace(until, id);
             continue;

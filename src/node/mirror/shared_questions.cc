@@ -32,11 +32,13 @@ std::string registry_of(const std::string& key) { return key.substr(0, key.find(
 Status SharedQuestions::may_ask(const std::string& key) {
     const std::string registry = registry_of(key);
     const auto known = registries_.find(registry);
-    const Duration left = known == registries_.end() ? Duration{} : known->second.rests_until - core_.now();
+    if (known == registries_.end()) return {};
+    const Duration left = std::max(known->second.rests_until, known->second.passed_over_until) - core_.now();
     if (left <= Duration{}) return {};
-    return fail(Errc::unavailable,
+    const bool rests = core_.now() < known->second.rests_until;
+    return fail(rests ? Errc::unavailable : Errc::timeout,
                 registry + " is left alone for another " + std::to_string(millis_of(left) / 1000 + 1) +
-                    " s: it wanted that, or did not answer");
+                    (rests ? " s: it wanted that" : " s: it did not answer"));
 }
 
 void SharedQuestions::ask(const std::string& key, Duration lives, Done done, std::function<void()> outside) {
@@ -133,8 +135,7 @@ void SharedQuestions::leave_alone(const std::string& key, Instant until) {
 }
 
 void SharedQuestions::pass_over(const std::string& key) {
-    Registry& known = registries_[registry_of(key)];
-    known.rests_until = std::max(known.rests_until, core_.now() + kPassOver);
+    registries_[registry_of(key)].passed_over_until = core_.now() + kPassOver;
 }
 
 void SharedQuestions::doubt(const std::string& key) {

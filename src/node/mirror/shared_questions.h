@@ -30,7 +30,7 @@ class SharedQuestions {
     /// The rows do not have what was said to be there: this node asks for itself next time.
     void doubt(const std::string& key);
 
-    /// An error while the registry in front of `key` is left alone.
+    /// An error while the registry in front of `key` is left alone: Errc::timeout where it has only not answered.
     [[nodiscard]] Status may_ask(const std::string& key);
     /// The registry in front of `key` wants no questions until then, of no node. Twice is harmless.
     void leave_alone(const std::string& key, Instant until);
@@ -48,6 +48,7 @@ class SharedQuestions {
     };
     struct Registry {
         Instant rests_until{};
+        Instant passed_over_until{};
         Instant heard{};  // when other nodes were last asked whether it rests
     };
 

@@ -20,6 +20,7 @@ constexpr std::size_t kReferrersPagesMax = 100;   // joined
 constexpr std::uint64_t kRangeFirstMax = 4U << 20U;
 constexpr std::uint64_t kSoonHere = 4U << 20U;  // the beginning of a blob is here as soon as anything
 constexpr Duration kAgainInJam = 2s;
+constexpr std::size_t kWaitingInJamMax = 256;  // their clients may have gone
 constexpr const char* kStops = "this node stops; ask another one";
 
 /// Upstream's word: what is not there is 404, so that a client asks elsewhere; all else is 503.
@@ -125,18 +126,6 @@ void Service::look_up(r::GetBlob ask, Sight sight, OnAnswer answer) {
                 const Duration patience = mirror_->patience() + core_.time_in_line();
                 get_mirrored(std::move(ask), true, with_patience(std::move(answer), core_, patience));
             });
-}
-
-// A client of this host could not ask elsewhere: it has the same uplink (docs/decisions/0081).
-void Service::look_up_through_jam(const r::GetBlob& ask, Sight sight, Instant since, OnAnswer answer) {
-    look_up(ask, sight, [=, this, answer = std::move(answer)](ServiceAnswer said) {
-        const auto* const refused = std::get_if<r::Answer>(&said.what);
-        const bool unavailable = refused != nullptr && refused->head.status == 503;
-        if (!unavailable || core_.now() >= core_.transfer().jam_excuses_until(since)) return answer(std::move(said));
-        core_.later(kAgainInJam, [=, this] {
-            mirror_ == nullptr ? say(answer, stopping()) : look_up_through_jam(ask, sight, since, answer);
-        });
-    });
 }
 
 void Service::look_up(r::ListTags ask, Sight sight, OnAnswer answer) {
@@ -300,7 +289,7 @@ void Service::get_mirrored(r::GetBlob ask, bool may_ask, OnAnswer answer) {
         [this, ask = std::move(ask), may_ask, answer = std::move(answer)](Result<std::vector<repo::Row>> rows, bool) {
             if (!rows) return say(answer, refusal(rows.error(), r::ErrorCode::blob_unknown));
             if (mirror_ == nullptr) return say(answer, stopping());
-            if (rows->empty() && may_ask) return confirm_mirrored(ask, answer);
+            if (rows->empty() && may_ask) return confirm_mirrored(ask, core_.now(), answer);
             const auto link = rows->empty()
                                   ? fail(Errc::not_found, "no blob " + ask.digest.str() + " in " + ask.name.repository)
                                   : repo::BlobLinkValue::decode(rows->front().value);
@@ -313,19 +302,31 @@ void Service::get_mirrored(r::GetBlob ask, bool may_ask, OnAnswer answer) {
                     downloads.correct_size(ask.digest, link->size);
                 } else if (may_ask && (downloads.has_other_size(ask.digest, link->size) ||
                                        !can_have_size(ask.digest, link->size))) {
-                    return confirm_mirrored(ask, answer);
+                    return confirm_mirrored(ask, core_.now(), answer);
                 }
                 send_mirrored(ask, link->size, answer);
             });
         });
 }
 
-void Service::confirm_mirrored(const r::GetBlob& ask, const OnAnswer& answer) {
+void Service::confirm_mirrored(const r::GetBlob& ask, Instant since, const OnAnswer& answer) {
     if (mirror_ == nullptr) return say(answer, stopping());
-    mirror_->want_blob(ask.name.repository, ask.digest, [this, ask, answer](const Status& known) {
-        if (!known) return say(answer, upstream_said(known.error(), r::ErrorCode::blob_unknown));
-        get_mirrored(ask, false, answer);
+    mirror_->want_blob(ask.name.repository, ask.digest, [=, this](const Status& known) {
+        if (known) return get_mirrored(ask, false, answer);
+        if (!asks_again_in_jam(known.error(), since)) {
+            return say(answer, upstream_said(known.error(), r::ErrorCode::blob_unknown));
+        }
+        ++waiting_in_jam_;
+        core_.later(kAgainInJam, [=, this] {
+            --waiting_in_jam_;
+            confirm_mirrored(ask, since, answer);
+        });
     });
+}
+
+bool Service::asks_again_in_jam(const Error& error, Instant since) const {
+    return is_unreached(error) && draining_.empty() && waiting_in_jam_ < kWaitingInJamMax &&
+           core_.now() < core_.transfer().jam_excuses_until(since);
 }
 
 void Service::send_mirrored(const r::GetBlob& ask, std::uint64_t size, const OnAnswer& answer) {

@@ -160,7 +160,7 @@ void Service::handle(r::Route route, const Client& client, OnAnswer answer) {
                 delete_manifest(ask, asker, std::move(answer));
             } else if constexpr (std::is_same_v<T, r::GetBlob>) {
                 if (!ask.head && ask.range.empty()) core_.downloads().asked_whole(ask.digest, client.host);
-                mirror_ != nullptr ? look_up_through_jam(ask, sight_of(client), core_.now(), std::move(answer))
+                mirror_ != nullptr ? look_up(std::move(ask), sight_of(client), std::move(answer))
                                    : get_blob(std::move(ask), std::move(answer));
             } else if constexpr (std::is_same_v<T, r::DeleteBlob>) {
                 delete_blob(ask, asker, std::move(answer));

@@ -213,8 +213,6 @@ class Service {
     void resolve(const Name& name, Sight sight, Core::Wait wait, std::function<void(Result<Resolved>)> then);
     void look_up(registry::GetManifest ask, Sight sight, OnAnswer answer);
     void look_up(registry::GetBlob ask, Sight sight, OnAnswer answer);
-    /// The same, and again in place of a 503 while this node's own uplink may be the reason. `since`: the request.
-    void look_up_through_jam(const registry::GetBlob& ask, Sight sight, Instant since, OnAnswer answer);
     void look_up(registry::ListTags ask, Sight sight, OnAnswer answer);
     void look_up(registry::Referrers ask, Sight sight, OnAnswer answer);
     void get_mirrored(registry::GetManifest ask, OnAnswer answer);
@@ -231,8 +229,10 @@ class Service {
     [[nodiscard]] OnAnswer in_time(OnAnswer answer);
     /// `may_ask`: upstream, for a blob that no manifest named yet.
     void get_mirrored(registry::GetBlob ask, bool may_ask, OnAnswer answer);
-    /// Asks upstream whether it has the blob, and how large it is; then gets it.
-    void confirm_mirrored(const registry::GetBlob& ask, const OnAnswer& answer);
+    /// Asks upstream whether it has the blob, and how large it is; then gets it. `since`: the first try.
+    void confirm_mirrored(const registry::GetBlob& ask, Instant since, const OnAnswer& answer);
+    /// The registry was not reached, and this node's own uplink may be the reason (docs/decisions/0081).
+    [[nodiscard]] bool asks_again_in_jam(const Error& error, Instant since) const;
     void send_mirrored(const registry::GetBlob& ask, std::uint64_t size, const OnAnswer& answer);
     /// Of a mirrored repository.
     void send_range_first(registry::BlobPlan plan, const registry::GetBlob& ask, std::uint64_t size,
@@ -257,6 +257,7 @@ class Service {
     Deadlines deadlines_{core_};
     Recent<Digest, std::string> pushed_to_{16'384};  // the repository of each blob's last push through this node
     std::string draining_;
+    std::size_t waiting_in_jam_ = 0;  // requests, between two tries
     /// Ended by whoever lets go of the answer last, which may be an io thread.
     std::shared_ptr<std::atomic<std::size_t>> changes_in_hand_ = std::make_shared<std::atomic<std::size_t>>(0);
     registry::Uploads uploads_;

@@ -183,7 +183,7 @@ TEST_CASE("a registry that does not answer costs a client its patience once in a
     node.questions.answer(kTag, fail(Errc::timeout, "no answer"), {});
     node.ask("docker.io/library/other v1");
     CHECK(node.outside == 1);
-    CHECK(node.last() == Errc::unavailable);
+    CHECK(node.last() == Errc::timeout);
     node.pass(6s);
     node.ask("docker.io/library/other v1");
     CHECK(node.outside == 2);

@@ -10,13 +10,13 @@ using namespace fastreg::node::test;
 
 namespace {
 
-/// Cannot be connected to, until it is told that it can; then it has no blob.
+/// Gives the size of no blob.
 struct FarOrigin : FakeOrigin {
     void blob_size(const std::string&, const Digest&, OnSize done) override {
         ++asked;
-        done(reached ? fail(Errc::not_found, "no such blob") : fail(Errc::network, "cannot connect"));
+        done(tl::unexpected<Error>(says));
     }
-    bool reached = false;
+    Error says{Errc::network, 0, "cannot connect"};
     int asked = 0;
 };
 
@@ -74,10 +74,39 @@ TEST_CASE_FIXTURE(Unheard, "the question for a client's blob is asked again by a
         core.on_serve_end(peer(2), 1, true);
         expected = 404;  // the owners' word
     }
+    SUBCASE("its first one has not ended") {
+        const Bytes blob(1000);
+        const Digest digest = digest_of(HashAlg::sha256, blob);
+        disk.store->put_small(digest, blob, true, store::Durability::home, [](const Status& kept) { REQUIRE(kept); });
+        core.on_transfer(peer(2), wire::GetChunk{1, digest, blob.size(), 0});
+        expected = 404;
+    }
     ask_for_blob();
     pass(2100ms);
     be_heard_by_owners();
     CHECK(status == expected);
+}
+
+TEST_CASE_FIXTURE(Unheard, "it is asked again for as long as the members suspect the node, and 100 s at most") {
+    // At 100 kbit/s the queue of its uplink was full for more than 30 s, or before its first chunk had ended.
+    meet_owners();
+    const auto jam = [&](int seconds) {
+        for (int second = 0; second < seconds; ++second, pass(1s)) {
+            hear_suspicion(core);
+            for (unsigned n = 2; n <= 9; ++n) keep_alive(core, n);
+        }
+    };
+    ask_for_blob();
+    jam(60);
+    REQUIRE(status == 0);
+    SUBCASE("the jam ends") {
+        be_heard_by_owners();
+        CHECK(status == 404);
+    }
+    SUBCASE("it does not") {
+        jam(43);
+        CHECK(status == 503);
+    }
 }
 
 TEST_CASE_FIXTURE(Unheard, "a mirror that the members suspect asks its registry again before it says 503") {
@@ -88,13 +117,39 @@ TEST_CASE_FIXTURE(Unheard, "a mirror that the members suspect asks its registry 
         pass(1s);
         CHECK(status == 503);
     }
+    SUBCASE("what the registry has answered is no sign of a jam") {
+        hear_suspicion(core);
+        origin.says = {Errc::unavailable, 0, "too many requests from here"};
+        ask_for_blob();
+        pass(1s);
+        CHECK(status == 503);
+    }
+    SUBCASE("no more than 256 requests wait") {
+        hear_suspicion(core);
+        for (int i = 0; i < 256; ++i) ask_for_blob();
+        pass(1s);
+        REQUIRE(status == 0);
+        ask_for_blob();
+        pass(100ms);
+        CHECK(status == 503);
+    }
+    SUBCASE("none waits for a node that stops") {
+        hear_suspicion(core);
+        ask_for_blob();
+        pass(1s);
+        service.set_draining("stopping");
+        pass(2s);
+        CHECK(status == 503);
+    }
     SUBCASE("the jam ends") {
+        SUBCASE("no connection was made") {}
+        SUBCASE("the registry was passed over for its silence") { origin.says.code = Errc::timeout; }
         hear_suspicion(core);
         ask_for_blob();
         pass(20s);
         REQUIRE(status == 0);
-        origin.reached = true;
-        pass(3s);
+        origin.says = {Errc::not_found, 0, "no such blob"};
+        pass(8s);
         CHECK(status == 404);  // the registry's word
     }
     SUBCASE("it does not") {
