@@ -8,7 +8,7 @@ FROM debian:bookworm-slim AS runtime
 # here too; without a provider they find no device.
 RUN apt-get update \
  && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
-      ca-certificates libcurl4 libfmt9 libibverbs1 libcrypt1 libpsl5 librdmacm1 libspdlog1.10 libsqlite3-0 libssl3 libstdc++6 libuv1 libxxhash0 \
+      ca-certificates libcurl4 libibverbs1 libcrypt1 libpsl5 librdmacm1 libsqlite3-0 libssl3 libuv1 libxxhash0 \
  && rm -rf /var/lib/apt/lists/*
 # The number is fixed, so that a directory of the host can be given to it: chown 10001:10001 DIR.
 RUN groupadd --gid 10001 fastreg \
@@ -25,7 +25,9 @@ ENTRYPOINT ["/usr/local/bin/fastreg"]
 FROM debian:bookworm-slim AS build
 WORKDIR /src
 COPY tools/packages tools/
-RUN bash -c '. tools/packages && install_packages $packages_build'
+# Debian 12 has no GCC 16: conda-forge's is installed with this.
+COPY --from=mambaorg/micromamba:2.6.1 /bin/micromamba /usr/local/bin/
+RUN bash -c '. tools/packages && install_packages $packages_build && find_gcc'
 COPY meson.build meson_options.txt ./
 COPY subprojects subprojects
 COPY tools/build tools/

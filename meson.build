@@ -5,8 +5,6 @@ project(
   license: 'Apache-2.0',
   meson_version: '>=1.0.0',
   default_options: [
-    'cpp_std=c++20',
-    'c_std=c11',
     'warning_level=3',
     'werror=true',
     'buildtype=debugoptimized',
@@ -16,12 +14,23 @@ project(
 
 cpp = meson.get_compiler('cpp')
 
+# docs/decisions/0082. clang, for the sanitizers and the fuzzers, compiles against the library of that GCC.
+assert(cpp.version().version_compare({'gcc': '>=16', 'clang': '>=22'}.get(cpp.get_id(), '<0')),
+       'FastReg needs GCC 16 or later, and this is @0@ @1@; tools/build finds or installs one'.format(
+         cpp.get_id(), cpp.version()))
+# Not as cpp_std and c_std: the meson of Debian 12 does not know these values.
+add_project_arguments('-std=c++23', language: 'cpp')
+add_project_arguments('-std=c23', language: 'c')
+# The C++ library of a node is as a rule older than the compiler's, so the program carries its own. A sanitizer has to
+# stand between the two.
+if get_option('b_sanitize') == 'none' and not get_option('fuzz')
+  add_project_link_arguments('-static-libstdc++', '-static-libgcc', language: 'cpp')
+endif
+
 add_project_arguments(
   cpp.get_supported_arguments(
     '-Wshadow', '-Wconversion', '-Wold-style-cast', '-Wnon-virtual-dtor',
     '-Wno-missing-field-initializers', '-fno-omit-frame-pointer',
-    # g++ 12 warns of overlaps inside its own std::string (GCC bug 105651).
-    '-Wno-restrict',
   ),
   language: 'cpp',
 )
@@ -31,12 +40,6 @@ add_project_arguments('-DFR_SHARDS=' + get_option('shards'), language: 'cpp')
 
 if get_option('b_sanitize') != 'none'
   add_project_arguments('-DFR_SANITIZED', language: 'cpp')  # tests take fewer seeds
-endif
-
-# std::stable_sort of libstdc++ 12 calls what the same library has deprecated, and clang blames the caller. g++ does
-# not, and keeps the warning.
-if cpp.get_id() == 'clang'
-  add_project_arguments('-Wno-deprecated-declarations', language: 'cpp')
 endif
 
 if get_option('fuzz')
@@ -52,8 +55,8 @@ if get_option('unity') != 'off'
   add_project_arguments(cpp.get_supported_arguments('-Wno-subobject-linkage'), language: 'cpp')
 endif
 
-# What the sanitizers add, and a room seen whole, make g++ 12 warn of the unset half of tl::expected and
-# std::variant, which nobody reads. The build `dev` has neither and keeps the warning.
+# What the sanitizers add, and a room seen whole, make g++ 16 warn of the unset half of std::expected, which nobody
+# reads. The build `dev` has neither and keeps the warning.
 if cpp.get_id() == 'gcc' and (get_option('b_sanitize') != 'none' or get_option('unity') != 'off')
   add_project_arguments('-Wno-maybe-uninitialized', language: 'cpp')
 endif
@@ -65,8 +68,6 @@ libcrypt = cpp.find_library('crypt')
 libcurl = dependency('libcurl', version: '>=7.85')
 libpsl = dependency('libpsl')
 xxhash = dependency('libxxhash', version: '>=0.8')
-fmt = dependency('fmt', include_type: 'system')
-spdlog = dependency('spdlog', include_type: 'system')
 json = dependency('nlohmann_json', include_type: 'system')
 libuv = dependency('libuv', include_type: 'system')
 sqlite = dependency('sqlite3')
@@ -78,7 +79,6 @@ cli11 = dependency('CLI11', include_type: 'system')
 # Header-only packages whose Debian builds carry no pkg-config file: the compiler finds them, or the wrap brings them.
 header_only = {}
 foreach name, header : {
-  'tl-expected': 'tl/expected.hpp',
   'msgpack-cxx': 'msgpack.hpp',
   'doctest': 'doctest/doctest.h',
 }
@@ -89,7 +89,6 @@ foreach name, header : {
     header_only += {name: dependency(name, include_type: 'system')}
   endif
 endforeach
-expected = header_only['tl-expected']
 msgpack = declare_dependency(compile_args: '-DMSGPACK_NO_BOOST', dependencies: header_only['msgpack-cxx'])
 doctest = header_only['doctest']
 

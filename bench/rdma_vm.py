@@ -32,7 +32,7 @@ def figures(programs, wanted, *words, node=False):
             os.makedirs(f"{out}/tests/integration")
             shutil.copy(os.path.join(rig.ROOT, "tests", "integration", "harness.py"), f"{out}/tests/integration")
             shutil.copy(rig.FASTREG, f"{out}/fastreg")
-        command = ["env", "FR_PATIENCE=6", "FASTREG=/run/out/fastreg", "python3", "/run/out/rdma_guest.py",
+        command = ["env", "FR_PATIENCE=6", "FASTREG=/run/out/fastreg", sys.executable, "/run/out/rdma_guest.py",
                    *map(str, words)]
         done = subprocess.run([os.path.join(rig.ROOT, "tools", "rdma-vm"), "--out", out, "--mem", "3G", "--timeout",
                                "1500", "--", *command],

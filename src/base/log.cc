@@ -1,14 +1,10 @@
 #include "base/log.h"
 
-#include <spdlog/sinks/stdout_sinks.h>
-#include <spdlog/spdlog.h>
-
 #include <array>
 #include <atomic>
 #include <cmath>
 #include <cstdio>
 #include <ctime>
-#include <memory>
 #include <optional>
 
 #include "base/bytes.h"
@@ -26,18 +22,6 @@ constexpr std::array<std::string_view, 6> kLevelNames = {"trace", "debug", "info
 
 std::string_view name_of(Level level) {
     return kLevelNames[static_cast<std::size_t>(level)];
-}
-
-spdlog::logger& sink() {
-    static const auto logger = [] {
-        auto made = std::make_shared<spdlog::logger>(
-            "fastreg", std::make_shared<spdlog::sinks::stderr_sink_mt>());
-        made->set_pattern("%v");
-        made->set_level(spdlog::level::trace);
-        made->flush_on(spdlog::level::trace);
-        return made;
-    }();
-    return *logger;
 }
 
 /// Bytes of the UTF-8 character at the start of `text`; 0 when it is none.
@@ -133,7 +117,6 @@ Result<Level> parse_level(std::string_view text) {
 void start(Level level, Format format) {
     g_level = level;
     g_format = format;
-    sink();
 }
 
 void set_level(Level level) {
@@ -175,9 +158,10 @@ std::string format_line(Format format, Level level, std::uint64_t wall_ms, std::
 
 void write(Level level, std::string_view event, std::initializer_list<Field> fields) {
     try {
-        sink().log(spdlog::level::info,
-                   format_line(g_format, level, wall_clock_ms(), event, fields));
-    } catch (...) {  // a full disk or no memory: a log line is not worth a node
+        // One call, under the lock of the stream, which has no buffer: the lines of two threads do not mix.
+        const std::string line = format_line(g_format, level, wall_clock_ms(), event, fields) + '\n';
+        std::fwrite(line.data(), 1, line.size(), stderr);
+    } catch (...) {  // no memory: a log line is not worth a node
     }
 }
 

@@ -4,10 +4,10 @@ base_lib = static_library(
   'hash.cc', 'hlc.cc', 'ids.cc', 'log.cc', 'member.cc', 'metrics.cc', 'multi_buffer.cc', 'owner_table.cc', 'owners.cc',
   'pacer.cc', 'pattern.cc', 'random.cc', 'result.cc', 'worker.cc',
   include_directories: inc,
-  dependencies: [threads, libcrypto, xxhash, spdlog, fmt, expected],
+  dependencies: [threads, libcrypto, xxhash],
 )
 base_dep = declare_dependency(
   link_with: base_lib,
   include_directories: inc,
-  dependencies: [threads, libcrypto, xxhash, spdlog, fmt, expected],
+  dependencies: [threads, libcrypto, xxhash],
 )

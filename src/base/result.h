@@ -2,9 +2,9 @@
 // Values only; any thread.
 #pragma once
 
+#include <expected>
 #include <string>
 #include <string_view>
-#include <tl/expected.hpp>
 #include <utility>
 
 namespace fastreg {
@@ -50,14 +50,14 @@ struct Error {
 
 /// A value or an Error; a type of its own so that no answer is dropped unread.
 template <class T>
-class [[nodiscard]] Result : public tl::expected<T, Error> {
+class [[nodiscard]] Result : public std::expected<T, Error> {
   public:
-    using tl::expected<T, Error>::expected;
+    using std::expected<T, Error>::expected;
 };
 using Status = Result<void>;
 
-[[nodiscard]] inline tl::unexpected<Error> fail(Errc code, std::string what, int os_errno = 0) {
-    return tl::unexpected<Error>(Error{code, os_errno, std::move(what)});
+[[nodiscard]] inline std::unexpected<Error> fail(Errc code, std::string what, int os_errno = 0) {
+    return std::unexpected<Error>(Error{code, os_errno, std::move(what)});
 }
 
 [[noreturn]] void assertion_failed(const char* expression, const char* file, int line);
@@ -77,11 +77,11 @@ using Status = Result<void>;
 #define FR_TRY(expression)                                                            \
     do {                                                                              \
         auto fr_status_ = (expression);                                               \
-        if (!fr_status_) return ::tl::unexpected<::fastreg::Error>(std::move(fr_status_).error()); \
+        if (!fr_status_) return ::std::unexpected<::fastreg::Error>(std::move(fr_status_).error()); \
     } while (0)
 #define FR_TRY_ASSIGN(declaration, expression)                                        \
     auto FR_CONCAT(fr_result_, __LINE__) = (expression);                              \
     if (!FR_CONCAT(fr_result_, __LINE__))                                             \
-        return ::tl::unexpected<::fastreg::Error>(                                    \
+        return ::std::unexpected<::fastreg::Error>(                                    \
             std::move(FR_CONCAT(fr_result_, __LINE__)).error());                      \
     declaration = *std::move(FR_CONCAT(fr_result_, __LINE__))

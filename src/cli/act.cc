@@ -349,9 +349,9 @@ Exit show_key(const Invocation& invocation, const AdminClient& node, const Conso
         // A node that does not run has its key all the same.
         const auto sources = gather(invocation);
         const auto config = sources ? config::load(*sources) : Result<config::Config>(
-                                                                   tl::unexpect, sources.error());
+                                                                   std::unexpect, sources.error());
         const auto key = config ? node::load_key(*config)
-                                : Result<std::string>(tl::unexpect, config.error());
+                                : Result<std::string>(std::unexpect, config.error());
         if (!key) {
             console.complain(describe(key.error()) + "; and " + answer.complaint);
             return key.error().code == Errc::not_found ? Exit::unreachable : Exit::failed;

@@ -88,7 +88,7 @@ Result<Socket> connect_tcp(const Endpoint& endpoint, Instant deadline) {
         if (socket) return socket;
         last = socket.error();
     }
-    return tl::unexpected<Error>(std::move(last));
+    return std::unexpected<Error>(std::move(last));
 }
 
 Status send_all(int fd, std::string_view bytes, Instant deadline) {

@@ -342,7 +342,7 @@ class Parser {
         return std::move(invocation_);
     }
 
-    [[nodiscard]] static tl::unexpected<Error> usage(std::string what) {
+    [[nodiscard]] static std::unexpected<Error> usage(std::string what) {
         return fail(Errc::invalid_argument, std::move(what));
     }
 

@@ -1,8 +1,7 @@
 // bench: one measurement after the other, and the table of them.
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <charconv>
+#include <format>
 #include <ostream>
 
 #include "base/bytes.h"
@@ -108,12 +107,12 @@ double double_at(const Json& json, Path path) {
 }
 
 std::string rate_of(const Json& cell) {
-    return cell.is_null() ? "-" : fmt::format("{:.0f}", double_at(cell, {"bytes_per_second"}) / kMiB);
+    return cell.is_null() ? "-" : std::format("{:.0f}", double_at(cell, {"bytes_per_second"}) / kMiB);
 }
 
 /// Three figures or so: a column holds a pair of them.
 std::string short_number(double value) {
-    return fmt::format("{:.{}f}", value, value < 10 ? 2 : value < 100 ? 1 : 0);
+    return std::format("{:.{}f}", value, value < 10 ? 2 : value < 100 ? 1 : 0);
 }
 
 std::string pair_of(double first, double second) {
@@ -152,7 +151,7 @@ void print_table(const std::vector<Row>& rows, const Console& console) {
                    {std::to_string(row.depth)},
                    {rate_of(row.tcp)},
                    {rate_of(row.rdma)},
-                   {ratio > 0 ? fmt::format("{:.2f}", ratio) : "-", ratio >= 1 ? Style::good : Style::plain},
+                   {ratio > 0 ? std::format("{:.2f}", ratio) : "-", ratio >= 1 ? Style::good : Style::plain},
                    {latency_of(row.tcp)},
                    {latency_of(row.rdma)},
                    {cpu_of(row.tcp)},
@@ -163,7 +162,7 @@ void print_table(const std::vector<Row>& rows, const Console& console) {
         if (row.chunk != kLatencyChunk || row.depth != 1 || row.tcp.is_null() || row.rdma.is_null()) continue;
         const double tcp = double_at(row.tcp, {"p50_us"});
         const double rdma = double_at(row.rdma, {"p50_us"});
-        console.out << fmt::format("latency of a 64 KiB chunk, p50: tcp {:.0f} us, rdma {:.0f} us ({:+.0f} %)\n",
+        console.out << std::format("latency of a 64 KiB chunk, p50: tcp {:.0f} us, rdma {:.0f} us ({:+.0f} %)\n",
                                    tcp,
                                    rdma,
                                    tcp > 0 ? (rdma / tcp - 1) * 100 : 0);

@@ -1,9 +1,8 @@
 #include "cli/doctor.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <ctime>
+#include <format>
 #include <ostream>
 
 #include "base/clock.h"
@@ -45,13 +44,13 @@ Exit show(const std::vector<Finding>& all, bool json, const Console& console) {
         console.out << pretty(Json{{"verdict", name_of(worst)}, {"checks", std::move(checks)}}) << '\n';
     } else {
         for (const Finding& each : all) {
-            console.out << console.paint(fmt::format("{:<4}", name_of(each.verdict)), style_of(each.verdict)) << "  "
+            console.out << console.paint(std::format("{:<4}", name_of(each.verdict)), style_of(each.verdict)) << "  "
                         << safe(each.what) << " - " << safe(each.seen)
                         << (each.advice.empty() ? "" : " - " + safe(each.advice)) << '\n';
         }
         console.out << console.paint(worst == Verdict::ok
                                          ? "all is well"
-                                         : fmt::format("{} failed, {}", failed, counted(warnings, "warning")),
+                                         : std::format("{} failed, {}", failed, counted(warnings, "warning")),
                                      style_of(worst))
                     << '\n';
     }

@@ -1,10 +1,9 @@
 #include "cli/format.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <array>
 #include <cmath>
+#include <format>
 
 #include "base/bytes.h"
 #include "base/chunk_map.h"
@@ -26,25 +25,25 @@ std::string human_span(std::uint64_t seconds) {
     for (std::size_t i = 0; i + 1 < kUnits.size(); ++i) {
         if (seconds < kUnits[i].seconds) continue;
         const std::uint64_t rest = seconds % kUnits[i].seconds / kUnits[i + 1].seconds;
-        std::string text = fmt::format("{}{}", seconds / kUnits[i].seconds, kUnits[i].letter);
-        if (rest > 0) text += fmt::format(" {}{}", rest, kUnits[i + 1].letter);
+        std::string text = std::format("{}{}", seconds / kUnits[i].seconds, kUnits[i].letter);
+        if (rest > 0) text += std::format(" {}{}", rest, kUnits[i + 1].letter);
         return text;
     }
-    return fmt::format("{}s", seconds);
+    return std::format("{}s", seconds);
 }
 
 std::string human_millis(double millis) {
     if (!std::isfinite(millis) || millis < 0) return "-";
-    if (millis < 9.95) return fmt::format("{:.1f} ms", millis);
-    if (millis < 999.5) return fmt::format("{:.0f} ms", millis);
-    return fmt::format("{:.1f} s", millis / 1000);
+    if (millis < 9.95) return std::format("{:.1f} ms", millis);
+    if (millis < 999.5) return std::format("{:.0f} ms", millis);
+    return std::format("{:.1f} s", millis / 1000);
 }
 
 std::string human_share(std::uint64_t part, std::uint64_t whole) {
     if (whole == 0) return "-";
     const double percent = 100 * static_cast<double>(part) / static_cast<double>(whole);
-    return part == 0 || percent >= 9.95 ? fmt::format("{:.0f} %", percent)
-                                        : fmt::format("{:.1f} %", percent);
+    return part == 0 || percent >= 9.95 ? std::format("{:.0f} %", percent)
+                                        : std::format("{:.1f} %", percent);
 }
 
 std::string grouped(std::uint64_t count) {

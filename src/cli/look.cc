@@ -1,7 +1,6 @@
 // The commands that only look: status, peers, blobs, blob.
-#include <fmt/format.h>
-
 #include <algorithm>
+#include <format>
 #include <functional>
 #include <ostream>
 
@@ -45,7 +44,7 @@ std::vector<std::string> fit_terminal(const std::string& text, int indent, const
 void print_status(const Json& status, const Console& console) {
     const auto line = [&](std::string_view name, const std::string& text) {
         for (const std::string& part : fit_terminal(text, 9, console)) {
-            console.out << console.paint(fmt::format("{:<9}", name), Style::dim) << part << '\n';
+            console.out << console.paint(std::format("{:<9}", name), Style::dim) << part << '\n';
             name = "";
         }
     };
@@ -116,12 +115,12 @@ void print_status(const Json& status, const Console& console) {
                           grouped(number_at(status, {"links", "clear"})) + " without");
     }
     for (const Json& key : at(status, {"links", "keys"})) {
-        line("", fmt::format("key {} ({}) {}", text_at(key, {"fingerprint"}), text_at(key, {"use"}),
+        line("", std::format("key {} ({}) {}", text_at(key, {"fingerprint"}), text_at(key, {"use"}),
                              counted(number_at(key, {"links"}), "link")));
     }
     for (const char* name : {"http", "gossip", "transfer", "rdma", "admin"}) {
         const std::string address = text_at(status, {"listen", name});
-        if (!address.empty()) line("", fmt::format("{:<9} {}", name, address));
+        if (!address.empty()) line("", std::format("{:<9} {}", name, address));
     }
     for (const Json& warning : at(status, {"warnings"})) {
         if (!warning.is_string()) continue;
@@ -193,7 +192,7 @@ Answer all_blobs(const AdminClient& node, std::uint64_t limit) {
         const std::uint64_t left = limit == 0 ? kBlobsPage : limit - all.json.size();
         const std::uint64_t page = std::min(left, kBlobsPage);
         Answer answer = ask(node, "GET",
-                            fmt::format("/v1/blobs?limit={}{}{}", page,
+                            std::format("/v1/blobs?limit={}{}{}", page,
                                         after.empty() ? "" : "&after=", after));
         if (!answer.ok()) return answer;
         for (const Json& blob : at(answer.json, {"blobs"})) all.json.push_back(blob);

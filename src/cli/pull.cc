@@ -1,8 +1,7 @@
 // fastreg pull: an image on its way to one node or many, as the node that was asked sees it.
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <array>
+#include <format>
 #include <ostream>
 
 #include "base/bytes.h"
@@ -91,7 +90,7 @@ Exit print_pulled(const Invocation& invocation, const Json& run, const Console& 
     console.out << image << '\n'
                 << human_bytes(number_at(run, {"size"})) << " in " << counted(number_at(run, {"blobs"}), "blob")
                 << ", on " << grouped(number_at(run, {"nodes", "done"})) << " of " << counted(all, "node")
-                << fmt::format(", after {:.1f} s", took.is_number() ? took.get<double>() : 0.0) << '\n';
+                << std::format(", after {:.1f} s", took.is_number() ? took.get<double>() : 0.0) << '\n';
     print_away(run, console);
     if (state == "stopped") {
         console.complain("stopped; what has arrived stays, and the same pull goes on from there");

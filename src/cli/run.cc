@@ -1,6 +1,4 @@
 // From the command line to a command.
-#include <fmt/format.h>
-
 #include <cerrno>
 #include <cstdlib>
 #include <ostream>

@@ -75,7 +75,7 @@ Exit check_config(const Invocation& invocation, const Console& console) {
     if (!invocation.argument.empty()) with_file.config_file = invocation.argument;
     const auto sources = gather(with_file);
     const auto loaded = sources ? config::load_with_origins(*sources)
-                                : Result<config::Loaded>(tl::unexpect, sources.error());
+                                : Result<config::Loaded>(std::unexpect, sources.error());
     if (!loaded) {
         const std::string what = sources ? loaded.error().what : describe(sources.error());
         if (invocation.json) {

@@ -187,8 +187,6 @@ template <class... Fs>
 struct Overloaded : Fs... {
     using Fs::operator()...;
 };
-template <class... Fs>
-Overloaded(Fs...) -> Overloaded<Fs...>;  // clang 14 deduces no aggregate
 
 }  // namespace
 

@@ -57,6 +57,6 @@ struct ApiError {
 [[nodiscard]] std::string to_json(const ApiError& error);
 
 template <class T>
-using ApiResult = tl::expected<T, ApiError>;
+using ApiResult = std::expected<T, ApiError>;
 
 }  // namespace fastreg::registry

@@ -9,8 +9,8 @@ namespace {
 
 using Json = nlohmann::json;
 
-tl::unexpected<ApiError> invalid(std::string message) {
-    return tl::unexpected(make_error(ErrorCode::manifest_invalid, std::move(message)));
+std::unexpected<ApiError> invalid(std::string message) {
+    return std::unexpected(make_error(ErrorCode::manifest_invalid, std::move(message)));
 }
 
 // Types that HTTP libraries put there by themselves.
@@ -89,7 +89,7 @@ ApiResult<Descriptor> descriptor_of(const Json& json, const std::string& where) 
     if (!digest || digest->empty()) return invalid(where + ": the descriptor has no digest");
     auto parsed = Digest::parse(*digest);
     if (!parsed) {
-        return tl::unexpected(
+        return std::unexpected(
             make_error(ErrorCode::digest_invalid, where + ": " + parsed.error().what));
     }
     descriptor.digest = *parsed;
@@ -130,7 +130,7 @@ ApiResult<void> read_list(const Json& json,
     std::size_t i = 0;
     for (const Json& item : *list) {
         auto descriptor = descriptor_of(item, std::string(key) + "[" + std::to_string(i++) + "]");
-        if (!descriptor) return tl::unexpected(std::move(descriptor).error());
+        if (!descriptor) return std::unexpected(std::move(descriptor).error());
         const Json* urls = find(item, "urls");
         const bool elsewhere = is_foreign_type(plain_media_type(descriptor->media_type)) ||
                                (urls != nullptr && urls->is_array() && !urls->empty());
@@ -159,7 +159,7 @@ ApiResult<void> read_index(const Json& json, Manifest& manifest) {
 // What decides kind and media type; two answers for the same bytes are refused (CVE-2021-41190).
 ApiResult<void> classify(const Json& json, std::string_view content_type, Manifest& manifest) {
     const auto field = text_of(json, "mediaType");
-    if (!field) return tl::unexpected(field.error());
+    if (!field) return std::unexpected(field.error());
     const std::string put_type = plain_media_type(content_type);
     const std::string own_type = plain_media_type(*field);
     if (is_schema1(put_type) || is_schema1(own_type) || json.contains("fsLayers")) {
@@ -167,7 +167,7 @@ ApiResult<void> classify(const Json& json, std::string_view content_type, Manife
                                     "schema 1 manifests are not taken: push with a client of this "
                                     "decade, or convert with skopeo copy --format v2s2");
         error.status = 415;
-        return tl::unexpected(std::move(error));
+        return std::unexpected(std::move(error));
     }
     const bool typed = !says_nothing(put_type);
     if (typed && !own_type.empty() && put_type != own_type) {
@@ -205,7 +205,7 @@ ApiResult<void> read_image(const Json& json, Manifest& manifest) {
     const Json* config = find(json, "config");
     if (config == nullptr) return invalid("an image manifest must have a config");
     auto descriptor = descriptor_of(*config, "config");
-    if (!descriptor) return tl::unexpected(std::move(descriptor).error());
+    if (!descriptor) return std::unexpected(std::move(descriptor).error());
     if (manifest.artifact_type.empty()) manifest.artifact_type = descriptor->media_type;
     manifest.blobs.push_back(std::move(*descriptor));
     return read_list(json, "layers", manifest.blobs, &manifest.foreign);
@@ -277,7 +277,7 @@ ApiResult<Manifest> parse_manifest(ByteView bytes, std::string_view content_type
             make_error(ErrorCode::size_invalid,
                        "the manifest is over the limit of " + human_bytes(kMaxManifestBytes));
         error.status = 413;
-        return tl::unexpected(std::move(error));
+        return std::unexpected(std::move(error));
     }
     const std::string_view text = as_text(bytes);
     if (too_deep(text)) {
@@ -291,17 +291,17 @@ ApiResult<Manifest> parse_manifest(ByteView bytes, std::string_view content_type
 
     Manifest manifest;
     if (auto done = classify(json, content_type, manifest); !done) {
-        return tl::unexpected(std::move(done).error());
+        return std::unexpected(std::move(done).error());
     }
     auto artifact_type = text_of(json, "artifactType");
-    if (!artifact_type) return tl::unexpected(std::move(artifact_type).error());
+    if (!artifact_type) return std::unexpected(std::move(artifact_type).error());
     manifest.artifact_type = std::move(*artifact_type);
     auto annotations = annotations_of(json);
-    if (!annotations) return tl::unexpected(std::move(annotations).error());
+    if (!annotations) return std::unexpected(std::move(annotations).error());
     manifest.annotations = std::move(*annotations);
     if (const Json* subject = find(json, "subject")) {
         auto descriptor = descriptor_of(*subject, "subject");
-        if (!descriptor) return tl::unexpected(std::move(descriptor).error());
+        if (!descriptor) return std::unexpected(std::move(descriptor).error());
         manifest.subject = std::move(*descriptor);
     }
 
@@ -317,7 +317,7 @@ ApiResult<Manifest> parse_manifest(ByteView bytes, std::string_view content_type
             read = read_list(json, "blobs", manifest.blobs, &manifest.foreign);
             break;
     }
-    if (!read) return tl::unexpected(std::move(read).error());
+    if (!read) return std::unexpected(std::move(read).error());
     return manifest;
 }
 

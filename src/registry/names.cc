@@ -84,7 +84,7 @@ ApiResult<Name> parse_name(std::string_view path, std::string_view ns) {
     Name name;
     if (!ns.empty()) {
         if (ns.size() > kMaxRepositoryLength || (!is_registry_host(ns) && !is_component(ns))) {
-            return tl::unexpected(make_error(
+            return std::unexpected(make_error(
                 ErrorCode::name_invalid, "ns=" + quoted(ns) + " does not name a registry host"));
         }
         name.ns = ns;
@@ -95,7 +95,7 @@ ApiResult<Name> parse_name(std::string_view path, std::string_view ns) {
         path.remove_prefix(slash + 1);
     }
     if (!is_repository(path)) {
-        return tl::unexpected(make_error(
+        return std::unexpected(make_error(
             ErrorCode::name_invalid,
             quoted(path) + " is not a repository name: lower-case letters and digits, joined by "
                            "'.', '_', '__', '-' or '/', at most 255 characters"));
@@ -121,9 +121,9 @@ ApiResult<Reference> parse_reference(std::string_view text) {
     if (text.find(':') != std::string_view::npos) {
         auto digest = Digest::parse(text);
         if (digest) return Reference(*digest);
-        return tl::unexpected(make_error(ErrorCode::digest_invalid, digest.error().what));
+        return std::unexpected(make_error(ErrorCode::digest_invalid, digest.error().what));
     }
-    return tl::unexpected(make_error(
+    return std::unexpected(make_error(
         ErrorCode::tag_invalid,
         quoted(text) + " is neither a tag ([a-zA-Z0-9_][a-zA-Z0-9._-]{0,127}) nor a digest"));
 }

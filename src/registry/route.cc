@@ -32,7 +32,7 @@ Rejected not_an_endpoint(const Request& request) {
 ApiResult<Digest> digest_in(std::string_view text) {
     auto digest = Digest::parse(text);
     if (!digest) {
-        return tl::unexpected(make_error(ErrorCode::digest_invalid, digest.error().what));
+        return std::unexpected(make_error(ErrorCode::digest_invalid, digest.error().what));
     }
     return *digest;
 }
@@ -50,7 +50,7 @@ ApiResult<std::optional<std::uint32_t>> number_in_query(const Request& request,
         ApiError wrong = make_error(ErrorCode::unsupported,
                                     std::string(key) + " must be a number of at least 0");
         wrong.status = 400;
-        return tl::unexpected(std::move(wrong));
+        return std::unexpected(std::move(wrong));
     }
     return std::optional<std::uint32_t>(value);
 }
@@ -63,7 +63,7 @@ ApiResult<std::optional<http::ByteRange>> content_range_of(const Request& reques
         ApiError error = make_error(ErrorCode::blob_upload_invalid, range.error().what);
         // A range that runs backwards is out of order, not malformed.
         if (range.error().code == Errc::out_of_range) error.status = 416;
-        return tl::unexpected(std::move(error));
+        return std::unexpected(std::move(error));
     }
     return std::optional<http::ByteRange>(*range);
 }
@@ -94,9 +94,9 @@ ApiResult<std::optional<Digest>> promised_digest(const Request& request,
     std::optional<Digest> promised = named != nullptr ? std::optional(*named) : std::nullopt;
     for (const std::string& text : request.query_values("digest")) {
         auto digest = digest_in(text);
-        if (!digest) return tl::unexpected(std::move(digest).error());
+        if (!digest) return std::unexpected(std::move(digest).error());
         if (promised && *promised != *digest) {
-            return tl::unexpected(
+            return std::unexpected(
                 make_error(ErrorCode::digest_invalid,
                            "?digest=" + digest->str() + " contradicts " + promised->str()));
         }

@@ -31,7 +31,7 @@ ApiError unknown_upload() {
 
 template <class T>
 UploadResult<T> refused(ApiError error, std::optional<std::uint64_t> offset = {}) {
-    return tl::unexpected(UploadRefused{std::move(error), offset});
+    return std::unexpected(UploadRefused{std::move(error), offset});
 }
 
 template <class T>
@@ -79,10 +79,10 @@ ApiResult<UploadId> verify_upload_id(std::string_view text,
                                      std::string_view principal) {
     const auto id = parse_upload_id(text);
     std::array<std::byte, kMacBytes> claimed{};
-    if (!id || !from_hex(text.substr(64), claimed)) return tl::unexpected(unknown_upload());
+    if (!id || !from_hex(text.substr(64), claimed)) return std::unexpected(unknown_upload());
     const Mac mac = mac_of(*id, key, repository, principal);
     if (!equal_constant_time(ByteView(mac).first(kMacBytes), claimed)) {
-        return tl::unexpected(unknown_upload());
+        return std::unexpected(unknown_upload());
     }
     return *id;
 }
@@ -108,11 +108,11 @@ ApiResult<void> Uploads::open(Instant now,
         ApiError error = make_error(ErrorCode::too_many_requests,
                                     who + " uploads open already; finish some, or wait for the idle ones to expire");
         error.retry_after_s = 60;
-        return tl::unexpected(std::move(error));
+        return std::unexpected(std::move(error));
     }
-    if (offset > limits_.blob_bytes) return tl::unexpected(too_large(limits_.blob_bytes));
+    if (offset > limits_.blob_bytes) return std::unexpected(too_large(limits_.blob_bytes));
     const auto [it, added] = sessions_.try_emplace(id);
-    if (!added) return tl::unexpected(make_error(ErrorCode::unknown, "the upload id is in use"));
+    if (!added) return std::unexpected(make_error(ErrorCode::unknown, "the upload id is in use"));
     it->second.repository = repository;
     it->second.client = client;
     it->second.offset = offset;
@@ -142,7 +142,7 @@ UploadResult<UploadWrite> Uploads::begin_write(Instant now,
                                                const std::optional<http::ByteRange>& range,
                                                std::optional<std::uint64_t> length) {
     auto found = idle_session(id, repository);
-    if (!found) return tl::unexpected(std::move(found).error());
+    if (!found) return std::unexpected(std::move(found).error());
     Session& session = **found;
     if (range) {
         if (range->first != session.offset) return out_of_order<UploadWrite>(session.offset);
@@ -164,15 +164,15 @@ UploadResult<UploadWrite> Uploads::begin_write(Instant now,
 ApiResult<void> Uploads::on_bytes(Instant now, const UploadId& id, std::uint64_t count) {
     const auto it = sessions_.find(id);
     if (it == sessions_.end() || it->second.state != UploadState::writing) {
-        return tl::unexpected(unknown_upload());
+        return std::unexpected(unknown_upload());
     }
     Session& session = it->second;
     if (count > room_of(session)) {
-        return tl::unexpected(too_large(limits_.blob_bytes));
+        return std::unexpected(too_large(limits_.blob_bytes));
     }
     if (session.writer_left) {
         if (count > *session.writer_left) {
-            return tl::unexpected(
+            return std::unexpected(
                 make_error(ErrorCode::size_invalid, "the body is longer than its Content-Range"));
         }
         *session.writer_left -= count;
@@ -228,7 +228,7 @@ void Uploads::remove(const UploadId& id) {
 ApiResult<Uploads::View> Uploads::find(const UploadId& id, std::string_view repository) const {
     const auto it = sessions_.find(id);
     if (it == sessions_.end() || it->second.repository != repository) {
-        return tl::unexpected(unknown_upload());
+        return std::unexpected(unknown_upload());
     }
     return View{it->second.state, it->second.offset};
 }

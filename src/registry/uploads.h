@@ -64,7 +64,7 @@ struct UploadRefused {
     std::optional<std::uint64_t> offset;
 };
 template <class T>
-using UploadResult = tl::expected<T, UploadRefused>;
+using UploadResult = std::expected<T, UploadRefused>;
 
 /// The sessions this node owns. One thread (the loop).
 class Uploads {

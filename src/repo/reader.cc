@@ -107,7 +107,7 @@ bool Reader::give_up(Open::iterator it, Outbox& out) {
     });
     if (owners.empty() || static_cast<std::size_t>(hoped) >= read_quorum(owners.size())) return false;
     const auto ended = open_.extract(it);
-    end(ended.mapped(), tl::unexpected<Error>(missing(ended.mapped())), false, out);
+    end(ended.mapped(), std::unexpected<Error>(missing(ended.mapped())), false, out);
     return true;
 }
 
@@ -290,7 +290,7 @@ void Reader::join(Instant now, Open::iterator it, Outbox& out) {
         read.query.after = *bound;
         read.deadline = now + mesh_.read_timeout();
         if (now < read.last_round) return round(now, std::move(read), out);
-        return end(read, tl::unexpected<Error>(missing(read)), false, out);
+        return end(read, std::unexpected<Error>(missing(read)), false, out);
     }
     auto rows = std::move(read.rows);
     end(read, std::move(rows), read.query.range && more, out);
@@ -358,7 +358,7 @@ void Reader::on_deadline(Instant now, Outbox& out) {
             join(now, it, out);
         } else if (read.deadline <= now) {
             const auto ended = open_.extract(it);
-            end(ended.mapped(), tl::unexpected<Error>(missing(ended.mapped())), false, out);
+            end(ended.mapped(), std::unexpected<Error>(missing(ended.mapped())), false, out);
         } else {
             let_next(read);
             read.leads = false;

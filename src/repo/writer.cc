@@ -34,7 +34,7 @@ bool needs_right_clock(const std::vector<Row>& rows) {
 void Writer::put(Instant now, Token token, std::string_view repository, std::vector<Change> changes,
                  Outbox& out) {
     const auto refuse = [&](Error error) {
-        out.emplace_back(PutDone{token, tl::unexpected<Error>(std::move(error))});
+        out.emplace_back(PutDone{token, std::unexpected<Error>(std::move(error))});
     };
     if (open_.size() >= kOpenWritesMax) {
         refuse({Errc::busy, 0, "too many writes are open; try again"});
@@ -194,7 +194,7 @@ void Writer::check(Instant now, std::uint64_t id, Outbox& out) {
             owners, [&](const NodeId& owner) { return is_on(owner, write) || !mesh_.gone_for_writes(now, owner); });
         if (static_cast<std::size_t>(hoped) < quorum) {
             auto error = missing(write);
-            finish(id, tl::unexpected<Error>(std::move(error)), out);
+            finish(id, std::unexpected<Error>(std::move(error)), out);
         }
         return;
     }
@@ -285,7 +285,7 @@ void Writer::on_deadline(Instant now, Outbox& out) {
     }
     for (const auto id : late) {
         auto error = missing(open_.at(id));
-        finish(id, tl::unexpected<Error>(std::move(error)), out);
+        finish(id, std::unexpected<Error>(std::move(error)), out);
     }
     for (const auto id : again) {
         send_all(now, id, open_.at(id), out);

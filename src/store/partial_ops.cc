@@ -281,19 +281,19 @@ Result<PartialOps::Opened> PartialOps::open(Fs& fs,
     if (known) {
         auto there = fs.open(path, OpenMode::write);
         if (there) opened.file = std::move(*there);
-        if (!there && there.error().code != Errc::not_found) return tl::unexpected<Error>(there.error());
+        if (!there && there.error().code != Errc::not_found) return std::unexpected<Error>(there.error());
         if (!there) opened.known.reset();
     }
     if (!opened.file) {
         const auto gone = fs.unlink(path);
-        if (!gone && gone.error().code != Errc::not_found) return tl::unexpected(gone.error());
+        if (!gone && gone.error().code != Errc::not_found) return std::unexpected(gone.error());
         FR_TRY_ASSIGN(opened.file, fs.open(path, OpenMode::create_new));
     }
     FR_TRY_ASSIGN(const auto found, opened.file->size());
     if (found == size) return opened;
     if (auto status = opened.file->truncate(size); !status) {
         if (!opened.known) (void)fs.unlink(path);  // nobody knows of it yet
-        return tl::unexpected<Error>(std::move(status).error());
+        return std::unexpected<Error>(std::move(status).error());
     }
     if (opened.known) opened.known->doubted = true;
     return opened;

@@ -33,7 +33,7 @@ Errc errc_of_errno(int os_errno) {
 
 namespace {
 
-tl::unexpected<Error> os_error(std::string_view doing, const std::string& path) {
+std::unexpected<Error> os_error(std::string_view doing, const std::string& path) {
     const int code = errno;
     return fail(errc_of_errno(code), "cannot " + std::string(doing) + " " + path, code);
 }

@@ -37,7 +37,7 @@ int errno_of_sqlite(int code) {
     }
 }
 
-tl::unexpected<Error> error_of(sqlite3* db, std::string_view doing, const std::string& path) {
+std::unexpected<Error> error_of(sqlite3* db, std::string_view doing, const std::string& path) {
     const int code = db == nullptr ? SQLITE_NOMEM : sqlite3_extended_errcode(db);
     const char* words = db == nullptr ? sqlite3_errstr(code) : sqlite3_errmsg(db);
     const int system = db == nullptr ? 0 : sqlite3_system_errno(db);
@@ -95,7 +95,7 @@ Result<bool> Stmt::step() {
     return failure;
 }
 
-tl::unexpected<Error> Stmt::error() const {
+std::unexpected<Error> Stmt::error() const {
     sqlite3* db = sqlite3_db_handle(stmt_);
     const char* path = sqlite3_db_filename(db, "main");
     return error_of(db, "use", path == nullptr ? "a database" : path);
@@ -190,7 +190,7 @@ Status Db::copy_to(Db& target) {
     return {};
 }
 
-tl::unexpected<Error> Db::error(std::string_view doing) const {
+std::unexpected<Error> Db::error(std::string_view doing) const {
     return error_of(db_, doing, path_);
 }
 

@@ -46,7 +46,7 @@ class Stmt {
   private:
     friend class Db;
     explicit Stmt(sqlite3_stmt* stmt) : stmt_(stmt) {}
-    [[nodiscard]] tl::unexpected<Error> error() const;
+    [[nodiscard]] std::unexpected<Error> error() const;
     sqlite3_stmt* stmt_ = nullptr;
     bool bind_failed_ = false;
 };
@@ -71,7 +71,7 @@ class Db {
     [[nodiscard]] explicit operator bool() const { return db_ != nullptr; }
     [[nodiscard]] const std::string& path() const { return path_; }
     /// The failure of the last call on this connection.
-    [[nodiscard]] tl::unexpected<Error> error(std::string_view doing) const;
+    [[nodiscard]] std::unexpected<Error> error(std::string_view doing) const;
 
   private:
     sqlite3* db_ = nullptr;

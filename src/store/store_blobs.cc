@@ -100,7 +100,7 @@ struct Store::Impl::Hashing {
 /// Between two pieces its thread does what else waits there: chunks of every pull do. A stop waits for one piece only.
 void Store::Impl::in_pieces(std::size_t lane, std::function<Result<bool>()> piece, Done done) {
     on_disk(lane, piece, [this, lane, piece, done = std::move(done)](const Result<bool>& over) {
-        if (!over) return done(tl::unexpected<Error>(over.error()));
+        if (!over) return done(std::unexpected<Error>(over.error()));
         if (*over) return done({});
         if (closing_ != Closing::no) return done(fail(Errc::cancelled, "the store is closing"));
         in_pieces(lane, piece, done);
@@ -112,7 +112,7 @@ void Store::Impl::hash(const Digest& digest, std::function<void(const Result<Has
     in_pieces(
         lane_of(digest), [shared = shared, one] { return one->read_on(*shared); },
         [one, done = std::move(done)](const Status& read) {
-            if (!read) return done(tl::unexpected<Error>(read.error()));
+            if (!read) return done(std::unexpected<Error>(read.error()));
             const std::uint64_t size = one->hash.size();
             done(Hashed{size, one->hash.finish()});
         });
@@ -141,7 +141,7 @@ void Store::Impl::judge(const Digest& digest, const Result<Hashed>& hashed, cons
         const bool gone = code == Errc::not_found;
         if (gone) withdraw(digest, WithdrawReason::missing);
         const Error lost{Errc::corrupt, 0, "its file is gone"};  // not_found: there was no blob
-        const auto tell = [done, error = gone ? lost : hashed.error()] { done(tl::unexpected<Error>(error), {}); };
+        const auto tell = [done, error = gone ? lost : hashed.error()] { done(std::unexpected<Error>(error), {}); };
         if (code == Errc::io) {
             discard(digest, WithdrawReason::unreadable, false, tell);
         } else {
@@ -177,7 +177,7 @@ void Store::Impl::chain_of(const Digest& digest, Answer<Chain> done) {
             verify_inside(digest, [this, digest, done](const Result<VerifyReport>& report,
                                                        Chain chain) {
                 if (!report) {
-                    done(tl::unexpected<Error>(report.error()));
+                    done(std::unexpected<Error>(report.error()));
                 } else if (!report->good) {
                     done(fail(Errc::corrupt, "the stored bytes hash to " + report->found.str() +
                                                  ", not to " + digest.str()));

@@ -75,7 +75,7 @@ Status Store::Impl::take_lock() {
         return fail(Errc::busy, "the data directory " + dir + " is in use by another running fastreg (" +
                                     lock.error().what + "); stop it, or use another --data-dir");
     }
-    if (!lock) return tl::unexpected<Error>(lock.error());
+    if (!lock) return std::unexpected<Error>(lock.error());
     shared->lock = std::move(*lock);
     return {};
 }

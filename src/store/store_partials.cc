@@ -72,7 +72,7 @@ void Store::Impl::open_in_room(const Digest& digest, std::uint64_t size,
     partial_bytes_ -= before;
     if (auto status = room_for(size); !status) {
         partial_bytes_ += before;
-        done(tl::unexpected<Error>(std::move(status).error()));
+        done(std::unexpected<Error>(std::move(status).error()));
         return;
     }
     // One that the last look has no room for is about to be refused: it must not keep others out, or cost copies.
@@ -98,7 +98,7 @@ void Store::Impl::open_in_room(const Digest& digest, std::uint64_t size,
                 }
                 done(std::move(partial));
             };
-            if (!opened) return end(tl::unexpected<Error>(opened.error()));
+            if (!opened) return end(std::unexpected<Error>(opened.error()));
             if (!opened->known) return end(std::make_shared<Partial>(digest, size, opened->file));
             if (!opened->known->doubted) return end(PartialOps::make(opened->file, *opened->known));
             const auto walk = std::make_shared<PartialOps::Walk>();
@@ -109,7 +109,7 @@ void Store::Impl::open_in_room(const Digest& digest, std::uint64_t size,
                 [this, walk, end](const Status& read) {
                     if (read) return end(PartialOps::make(walk->file, walk->known));
                     keep_doubted(walk->known);  // its file may have been cut since it was known as sound
-                    end(tl::unexpected<Error>(read.error()));
+                    end(std::unexpected<Error>(read.error()));
                 });
         });
 }
@@ -205,7 +205,7 @@ void Store::Impl::revoke(std::shared_ptr<Partial> partial,
                         return shared->fs.unlink(shared->layout.partial(digest));
                     },
                     [](const Status&) {});
-                done(tl::unexpected<Error>(copied.error()));
+                done(std::unexpected<Error>(copied.error()));
             });
     });
 }
@@ -231,7 +231,7 @@ void Store::Impl::finish_partial(std::shared_ptr<Partial> partial, Durability du
         }
         const auto chain = partial->chain();
         if (!chain) {
-            done(tl::unexpected<Error>(chain.error()));
+            done(std::unexpected<Error>(chain.error()));
             return;
         }
         PartialOps::close(*partial);
@@ -243,7 +243,7 @@ void Store::Impl::finish_partial(std::shared_ptr<Partial> partial, Durability du
             if (placed) {
                 done({});
             } else {
-                done(tl::unexpected<Error>(placed.error()));
+                done(std::unexpected<Error>(placed.error()));
             }
         });
     });

@@ -48,7 +48,7 @@ void Store::Impl::place_anew(const Placing& placing, bool durable, const Answer<
                 return;
             }
             if (moved.target_gone) withdraw(placing.digest, WithdrawReason::sync_failed);
-            done(tl::unexpected<Error>(moved.status.error()));
+            done(std::unexpected<Error>(moved.status.error()));
         });
 }
 
@@ -57,7 +57,7 @@ Store::Impl::Moved Store::Impl::move_in(Shared& shared, const Placing& placing, 
     const auto target = shared.layout.blob(placing.digest);
     const auto give_up = [&](const std::string& path, Error error) {
         (void)fs.unlink(path);
-        return Moved{tl::unexpected<Error>(std::move(error)), path == target};
+        return Moved{std::unexpected<Error>(std::move(error)), path == target};
     };
     if (durable && !mutant(Mutant::acknowledge_before_fsync)) {
         // What a failed sync did not write is gone, though reads still see it: never try again.
@@ -111,7 +111,7 @@ void Store::Impl::placed(const Placing& placing, bool durable, const Answer<Blob
         on_disk(
             lane_of(placing.digest),
             [shared = shared, placing] { return shared->fs.unlink(shared->layout.blob(placing.digest)); },
-            [done, error = status.error()](Status) { done(tl::unexpected<Error>(error)); });
+            [done, error = status.error()](Status) { done(std::unexpected<Error>(error)); });
     });
 }
 
@@ -143,7 +143,7 @@ void Store::Impl::keep_existing(const Placing& placing, BlobInfo info, const Ans
     commit_record(row, [this, drop, placing, info, done](Status status) {
         drop([this, placing, info, status, done] {
             if (!status) {
-                done(tl::unexpected<Error>(status.error()));
+                done(std::unexpected<Error>(status.error()));
                 return;
             }
             if (auto* kept = catalog.edit(placing.digest)) *kept = info;
@@ -213,7 +213,7 @@ void Store::Impl::sync_now(const Digest& digest, Done done) {
         [shared = shared, digest]() -> Synced {
             // A sync needs no right to write, which a file from a backup may not give.
             const auto file = shared->fs.open(shared->layout.blob(digest), OpenMode::read);
-            if (!file) return {tl::unexpected<Error>(file.error()), file.error().code != Errc::not_found};
+            if (!file) return {std::unexpected<Error>(file.error()), file.error().code != Errc::not_found};
             Status status = (*file)->fdatasync();
             if (status) status = shared->fs.fsync_dir(shared->layout.shelf(digest));
             return {status, !status && status.error().code == Errc::busy};

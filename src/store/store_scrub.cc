@@ -155,7 +155,7 @@ void Store::Impl::scrub_doubted(const Scrubbing& one, const ScrubStep& step) {
                                {"why", step.failed ? describe(*step.failed)
                                                    : "its bytes hash to " + one.found.digest.str()}});
     Result<Hashed> hashed = Hashed{one.found.grid.blob_size(), one.found};
-    if (step.failed) hashed = tl::unexpected<Error>(*step.failed);
+    if (step.failed) hashed = std::unexpected<Error>(*step.failed);
     scrub_waits_ = true;
     gate_.enter(digest, [this, digest, since = one.checked_ms, hashed = std::move(hashed)] {
         const auto info = catalog.find(digest);

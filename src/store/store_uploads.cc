@@ -135,7 +135,7 @@ void Store::Impl::commit_upload(std::shared_ptr<UploadFile> upload,
                                 Durability durability,
                                 Answer<BlobInfo> done) {
     if (auto status = UploadOps::usable(*upload); !status) {
-        done(tl::unexpected<Error>(std::move(status).error()));
+        done(std::unexpected<Error>(std::move(status).error()));
         return;
     }
     UploadOps::set_committing(*upload, true);
@@ -147,7 +147,7 @@ void Store::Impl::commit_upload(std::shared_ptr<UploadFile> upload,
             if (!hashed) {
                 UploadOps::set_committing(*upload, false);
                 UploadOps::refuse(*upload, hashed.error());
-                done(tl::unexpected<Error>(hashed.error()));
+                done(std::unexpected<Error>(hashed.error()));
                 return;
             }
             recent_midstates.put_blob(expected, hashed->grid, hashed->midstates);
@@ -239,14 +239,14 @@ void Store::Impl::put_small_now(const Digest& digest, std::shared_ptr<const Byte
                               shared->fs.open(path, OpenMode::create_new));
                 if (auto written = file->pwrite(*data, 0); !written) {
                     (void)shared->fs.unlink(path);
-                    return tl::unexpected<Error>(std::move(written).error());
+                    return std::unexpected<Error>(std::move(written).error());
                 }
                 return file;
             },
             [this, digest, size, path, pushed, durability,
              finish](const Result<std::shared_ptr<File>>& file) {
                 if (!file) {
-                    finish(tl::unexpected<Error>(file.error()));
+                    finish(std::unexpected<Error>(file.error()));
                     return;
                 }
                 place({digest, size, path, *file, std::nullopt, pushed, durability},
@@ -254,7 +254,7 @@ void Store::Impl::put_small_now(const Digest& digest, std::shared_ptr<const Byte
                           if (placed) {
                               finish({});
                           } else {
-                              finish(tl::unexpected<Error>(placed.error()));
+                              finish(std::unexpected<Error>(placed.error()));
                           }
                       });
             });

@@ -20,7 +20,7 @@ Status UploadOps::append(FreeSpace& free_space,
                          UploadFile& upload,
                          ByteView data,
                          std::uint64_t min_free) {
-    if (upload.failed_) return tl::unexpected<Error>(*upload.failed_);
+    if (upload.failed_) return std::unexpected<Error>(*upload.failed_);
     const auto attempt = [&]() -> Status {
         if (!upload.builder_) return fail(Errc::invalid_argument, "the upload was hashed already");
         FR_TRY(free_space.take(data.size(), min_free));
@@ -39,7 +39,7 @@ Status UploadOps::append(FreeSpace& free_space,
 }
 
 Result<ChainBuilder::Result> UploadOps::hash(UploadFile& upload, const Digest& expected) {
-    if (upload.failed_) return tl::unexpected<Error>(*upload.failed_);
+    if (upload.failed_) return std::unexpected<Error>(*upload.failed_);
     if (!upload.hashed_) {
         upload.hashed_ = upload.builder_->finish();
         upload.builder_.reset();
@@ -65,7 +65,7 @@ Status UploadOps::usable(const UploadFile& upload) {
     if (upload.closed_ || upload.committing_) {
         return fail(Errc::invalid_argument, "the upload is closed");
     }
-    if (upload.refused_) return tl::unexpected<Error>(*upload.refused_);
+    if (upload.refused_) return std::unexpected<Error>(*upload.refused_);
     return {};
 }
 

@@ -24,7 +24,7 @@ Owned<BIO> reader_of(std::string_view text) {
     return Owned<BIO>(BIO_new_mem_buf(text.data(), static_cast<int>(text.size())));
 }
 
-tl::unexpected<Error> refuse(const std::string& what) {
+std::unexpected<Error> refuse(const std::string& what) {
     const char* reason = ERR_reason_error_string(ERR_peek_last_error());
     const std::string why = reason == nullptr ? "" : std::string(": ") + reason;
     ERR_clear_error();

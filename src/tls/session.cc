@@ -135,7 +135,7 @@ struct Session::Impl {
         return 1;
     }
 
-    tl::unexpected<Error> broken(const std::string& why) {
+    std::unexpected<Error> broken(const std::string& why) {
         failed = true;
         return fail(Errc::protocol, why);
     }

@@ -35,9 +35,9 @@ Duration Peer::p90() const {
     const std::size_t count = std::min(sample_count_, kSamples);
     if (count == 0) return {};
     auto sorted = samples_;
-    const auto end = sorted.begin() + static_cast<std::ptrdiff_t>(count);
-    std::sort(sorted.begin(), end);
-    return sorted[(count * 9 + 9) / 10 - 1];
+    const auto p90 = sorted.begin() + static_cast<std::ptrdiff_t>((count * 9 + 9) / 10 - 1);
+    std::nth_element(sorted.begin(), p90, sorted.begin() + static_cast<std::ptrdiff_t>(count));
+    return *p90;
 }
 
 void Peer::on_request(Instant now) {

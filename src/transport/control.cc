@@ -179,7 +179,7 @@ struct ControlMesh::Impl final : ControlLinkOwner {
         });
     }
 
-    void on_dialled(const DialKey& key, tl::expected<Greeted, GreetError> outcome) {
+    void on_dialled(const DialKey& key, std::expected<Greeted, GreetError> outcome) {
         const auto found = dials.find(key);
         Dialling done = std::move(found->second);  // ends with this call
         dials.erase(found);

@@ -80,7 +80,7 @@ void Dial::try_next() {
     fail_with(std::move(errors_));
 }
 
-void Dial::on_greeted(tl::expected<Greeted, GreetError> outcome) {
+void Dial::on_greeted(std::expected<Greeted, GreetError> outcome) {
     if (outcome) {
         const auto done = std::move(on_done_);
         return done(std::move(outcome));
@@ -100,7 +100,7 @@ void Dial::on_greeted(tl::expected<Greeted, GreetError> outcome) {
 
 void Dial::fail_with(GreetError error) {
     const auto done = std::move(on_done_);
-    done(tl::unexpected(std::move(error)));
+    done(std::unexpected(std::move(error)));
 }
 
 }  // namespace fastreg::transport

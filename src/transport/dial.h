@@ -35,7 +35,7 @@ class Dial {
   private:
     void on_resolved(Result<std::vector<Endpoint>> found);
     void try_next();
-    void on_greeted(tl::expected<Greeted, GreetError> outcome);
+    void on_greeted(std::expected<Greeted, GreetError> outcome);
     void fail_with(GreetError error);
 
     uv::Loop& loop_;

@@ -255,7 +255,7 @@ void Greeting::end(GreetError error) {
     poll_.close();
     setup_.fd.reset();
     const OnDone done = std::exchange(on_done_, nullptr);
-    done(tl::unexpected(std::move(error)));
+    done(std::unexpected(std::move(error)));
 }
 
 bool Greeting::has_unread() const {

@@ -3,11 +3,11 @@
 // The thread of its loop only.
 #pragma once
 
+#include <expected>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
-#include <tl/expected.hpp>
 #include <vector>
 
 #include "base/endpoint.h"
@@ -47,7 +47,7 @@ struct GreetError {
 class Greeting final : public uv::PollHandler {
   public:
     /// Called once, on a later turn of the loop; the Greeting may be destroyed from it.
-    using OnDone = std::function<void(tl::expected<Greeted, GreetError>)>;
+    using OnDone = std::function<void(std::expected<Greeted, GreetError>)>;
 
     struct Setup {
         uv::Fd fd;  // non-blocking; of an initiator still connecting

@@ -75,7 +75,7 @@ void Reception::on_accepted(uv::Fd fd, Endpoint peer) {
                         .terms = options_.identity.terms,
                         .purposes = options_.purposes,
                         .handshake_timeout = options_.handshake_timeout},
-        [this, at, remote](tl::expected<Greeted, GreetError> outcome) {
+        [this, at, remote](std::expected<Greeted, GreetError> outcome) {
             const auto greeting = std::move(at->greeting);  // ends with this call
             forget(at);
             if (outcome) {

@@ -202,7 +202,7 @@ class Client::TokenFetch final : private HttpReceiver {
         return true;
     }
     void on_end(Status status) override {
-        if (!status) return owner_.on_token(repository_, tl::unexpected<Error>(status.error()));
+        if (!status) return owner_.on_token(repository_, std::unexpected<Error>(status.error()));
         if (status_ == 200) return owner_.on_token(repository_, parse_token(text_));
         const bool rests = status_ == 429 || (status_ == 503 && headers_.has("Retry-After"));
         if (rests) return owner_.on_no_token(repository_, status_, headers_);
@@ -270,7 +270,7 @@ void Client::on_token(const std::string& name, Result<Token> token) {
         known.token = token->text;
         known.until = loop_.now() + std::max<Duration>(token->lives - kRefreshEarly, token->lives / 2);
     }
-    const Status status = token ? Status{} : Status(tl::unexpect, token.error());
+    const Status status = token ? Status{} : Status(std::unexpect, token.error());
     tell_waiting(repository, [&](Request& request) { request.on_token(status); });
 }
 

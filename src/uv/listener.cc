@@ -173,7 +173,7 @@ Result<Listener> Listener::tcp(Loop& loop, const Endpoint& address, Options opti
     if (!fd && fd.error().os_errno == EAFNOSUPPORT && address.host == "::") {
         fd = bind_tcp({"0.0.0.0", address.port}, options);
     }
-    if (!fd) return tl::unexpected(std::move(fd).error());
+    if (!fd) return std::unexpected(std::move(fd).error());
     Listener listener(new State(loop, *std::move(fd), std::move(on_accepted)));
     State& state = *listener.state_;
     state.may_accept = std::move(options.may_accept);

@@ -144,12 +144,12 @@ Handshake::Frames Handshake::on_sealed(const Mac& binding, std::size_t key) {
 Error Handshake::on_not_sealed(bool key_differs, const std::string& why) {
     FR_ASSERT(step_ == Step::seal);
     if (!key_differs) {
-        return refuse(CloseCode::protocol, "broke the protocol when the link went over to TLS: " + why).value();
+        return refuse(CloseCode::protocol, "broke the protocol when the link went over to TLS: " + why).error();
     }
     if (role_ == Role::responder) {
-        return refuse(CloseCode::wrong_key, "proves another cluster key: " + std::string(kKeyAdvice)).value();
+        return refuse(CloseCode::wrong_key, "proves another cluster key: " + std::string(kKeyAdvice)).error();
     }
-    return refuse(CloseCode::wrong_key, sentence_of({CloseCode::wrong_key, {}, {}}, mine_.versions)).value();
+    return refuse(CloseCode::wrong_key, sentence_of({CloseCode::wrong_key, {}, {}}, mine_.versions)).error();
 }
 
 Status Handshake::judge(const Frame& frame) {
@@ -235,7 +235,7 @@ Frame Handshake::say_hello() {
     return frame;
 }
 
-tl::unexpected<Error> Handshake::on_close(const Frame& frame) {
+std::unexpected<Error> Handshake::on_close(const Frame& frame) {
     step_ = Step::failed;
     const auto close = decode_close(frame.body);
     failure_ = close ? close->code : CloseCode::protocol;
@@ -244,7 +244,7 @@ tl::unexpected<Error> Handshake::on_close(const Frame& frame) {
                     (close ? sentence_of(*close, mine_.versions) : "closed the link in the handshake"));
 }
 
-tl::unexpected<Error> Handshake::refuse(CloseCode code, std::string what) {
+std::unexpected<Error> Handshake::refuse(CloseCode code, std::string what) {
     step_ = Step::failed;
     failure_ = code;
     farewell_ = encode_close({code, what, mine_.versions});

@@ -89,8 +89,8 @@ class Handshake {
   private:
     enum class Step { start, hello, seal, proof, done, failed };
 
-    tl::unexpected<Error> refuse(CloseCode code, std::string what);
-    tl::unexpected<Error> on_close(const Frame& frame);
+    std::unexpected<Error> refuse(CloseCode code, std::string what);
+    std::unexpected<Error> on_close(const Frame& frame);
     Result<Frames> on_hello(const Frame& frame);
     Result<Frames> on_proof(const Frame& frame);
     Status judge(const Frame& frame);

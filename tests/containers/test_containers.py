@@ -74,8 +74,10 @@ def test_the_files():
     places = {os.path.realpath(found[name]) for name in needed if name in found}
     owners = run("dpkg-query", "--search", *(f"*/{name}" for name in needed)).splitlines()
     wanted = {line.split(":")[0] for line in owners if os.path.realpath(line.split(": ")[1]) in places}
-    wanted -= {"libc6", "libgcc-s1"}  # every Debian has these
-    check({"libibverbs1", "librdmacm1", "libstdc++6", "libuv1"} <= wanted, f"the program is linked with {wanted}")
+    wanted -= {"libc6"}  # every Debian has it
+    # A node's C++ library is older than the compiler's, and a path to that one is of the machine that built.
+    check(not any(name.startswith(("libstdc++", "libgcc_s")) for name in needed), f"the program needs {needed}")
+    check({"libibverbs1", "librdmacm1", "libuv1"} <= wanted, f"the program is linked with {wanted}")
     for name in ("Dockerfile", "Dockerfile.rdma"):
         with open(f"{ROOT}/{name}") as f:
             text = f.read()

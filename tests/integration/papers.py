@@ -1,6 +1,5 @@
 """Certificates and passwords for the tests, made by the programs that operators use."""
 import base64
-import crypt
 import json
 import os
 import ssl
@@ -19,6 +18,7 @@ class Papers:
         os.makedirs(folder, exist_ok=True)
         self.serial = 0
         run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "30",
+            "-addext", "keyUsage=critical,keyCertSign,cRLSign",  # RFC 5280, 4.2.1.3; Python's clients insist
             "-subj", "/CN=an authority", "-keyout", self.at("ca.key"), "-out", self.at("ca.pem"))
 
     def at(self, name):
@@ -45,10 +45,10 @@ class Papers:
 
 
 def htpasswd(path, cost=5, **users):
-    """As htpasswd -B writes it; a low cost, since many tests log in."""
+    """By htpasswd -B; a low cost, since many tests log in."""
     with open(path, "w") as f:
         for name, password in users.items():
-            f.write(f"{name}:{crypt.crypt(password, f'$2y${cost:02}$abcdefghijklmnopqrstuu')}\n")
+            print(run("htpasswd", "-niB", "-C", str(cost), name, data=password.encode()).decode().strip(), file=f)
     return path
 
 

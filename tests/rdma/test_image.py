@@ -50,7 +50,7 @@ def main():
         # The program leaves the slow /run/out, too: it is started often.
         code, output = guest("image", f"echo step: the machine is up; cp {OUT}/fastreg /run/ && FR_PATIENCE=6 "
                              f"FASTREG=/run/fastreg DRIVER={driver} RUN_LINE={line} FR_SECONDS={SECONDS - 60} "
-                             f"python3 -u {OUT}/tests/rdma/guest_image.py",
+                             f"{sys.executable} -u {OUT}/tests/rdma/guest_image.py",
                              SECONDS, "4G", bring, processors=1)  # containers: see --cpus in tools/rdma-vm
         count(counts, "image", code, output)
     except Skip as reason:

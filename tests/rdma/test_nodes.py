@@ -18,7 +18,8 @@ def main():
         # The program leaves the slow /run/out: it is started often.
         code, output = guest(device, f"cp {OUT}/fastreg /run/ && FR_PATIENCE=6 FASTREG=/run/fastreg "
                              f"FR_RDMA_ADDR={address} FR_RDMA_DEV={device} FR_RDMA_NET={network} "
-                             f"python3 {OUT}/tests/rdma/guest_mesh.py {' '.join(FEW[device]) if BRIEF else ''}", 900)
+                             f"{sys.executable} {OUT}/tests/rdma/guest_mesh.py "
+                             f"{" ".join(FEW[device]) if BRIEF else ""}", 900)
         count(counts, device, code, output)
     counts.end()
 

@@ -331,7 +331,7 @@ void Clients::read_tag(std::size_t node, const std::string& repo, const std::str
             rows_.answer(question);
             if (!rows) {
                 world_.count("read.refused");
-                return done(tl::unexpected<Error>(rows.error()));
+                return done(std::unexpected<Error>(rows.error()));
             }
             std::optional<Digest> got;
             if (!rows->empty()) {

@@ -83,7 +83,7 @@ struct Rig {
     }
     [[nodiscard]] Status try_open(Options options = test_options()) {
         auto result = Store::open(fs, executor, std::move(options));
-        if (!result) return tl::unexpected<Error>(result.error());
+        if (!result) return std::unexpected<Error>(result.error());
         store = std::move(*result);
         return {};
     }
@@ -136,7 +136,7 @@ struct Rig {
         }
         if (!error) return *outcome;
         if (upload) store->abort_upload(upload, [](const Status&) {});
-        return tl::unexpected<Error>(*error);
+        return std::unexpected<Error>(*error);
     }
 
     [[nodiscard]] Result<std::shared_ptr<Partial>> open_partial(const TestBlob& blob) {
@@ -193,7 +193,7 @@ struct Rig {
     }
     [[nodiscard]] Status pull(const TestBlob& blob, Durability durability) {
         auto partial = open_partial(blob);
-        if (!partial) return tl::unexpected<Error>(partial.error());
+        if (!partial) return std::unexpected<Error>(partial.error());
         for (ChunkIndex i = 0; i < blob.grid.count(); ++i) {
             const auto outcome = land(*partial, blob, i);
             if (outcome != ChunkOutcome::stored) {

@@ -148,7 +148,7 @@ std::pair<std::string, std::string> split_path(const std::string& path) {
     return {path.substr(0, slash), path.substr(slash + 1)};
 }
 
-tl::unexpected<Error> os_fail(int code, const std::string& doing, const std::string& path) {
+std::unexpected<Error> os_fail(int code, const std::string& doing, const std::string& path) {
     return fail(store::errc_of_errno(code), "cannot " + doing + " " + path, code);
 }
 

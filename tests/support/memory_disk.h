@@ -99,6 +99,6 @@ struct MemoryDisk {
 std::pair<std::string, std::string> split_path(const std::string& path);
 
 /// What the operating system would say.
-tl::unexpected<Error> os_fail(int code, const std::string& doing, const std::string& path);
+std::unexpected<Error> os_fail(int code, const std::string& doing, const std::string& path);
 
 }  // namespace fastreg::test

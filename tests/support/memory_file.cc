@@ -76,7 +76,7 @@ Result<std::uint64_t> MemoryFile::size() {
     return std::uint64_t{inode_->cached.size()};
 }
 
-tl::unexpected<Error> MemoryFile::error(int code, const std::string& doing) const {
+std::unexpected<Error> MemoryFile::error(int code, const std::string& doing) const {
     return os_fail(code == 0 ? EIO : code, doing, path_);
 }
 

@@ -22,7 +22,7 @@ class MemoryFile final : public store::File {
 
   private:
     [[nodiscard]] bool stale() const { return generation_ != disk_->generation; }
-    [[nodiscard]] tl::unexpected<Error> error(int code, const std::string& doing) const;
+    [[nodiscard]] std::unexpected<Error> error(int code, const std::string& doing) const;
 
     std::shared_ptr<MemoryDisk> disk_;
     InodePtr inode_;

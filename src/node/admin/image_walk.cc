@@ -50,13 +50,13 @@ void ImageWalk::resolve() {
     const std::string tag = std::get<std::string>(ref_.reference);
     core_.read_rows(ref_.repository, repo::Query::one(repo::tag_key(tag)),
                     [self = shared_from_this(), tag](const Result<std::vector<repo::Row>>& rows, bool) {
-                        if (!rows) return self->done_(tl::unexpected<Error>(rows.error()));
+                        if (!rows) return self->done_(std::unexpected<Error>(rows.error()));
                         if (rows->empty()) {
                             return self->done_(
                                 fail(Errc::not_found, "no tag " + tag + " in " + self->ref_.repository));
                         }
                         const auto value = repo::TagValue::decode(rows->front().value);
-                        if (!value) return self->done_(tl::unexpected<Error>(value.error()));
+                        if (!value) return self->done_(std::unexpected<Error>(value.error()));
                         self->find_manifest(value->manifest);
                     });
 }
@@ -64,13 +64,13 @@ void ImageWalk::resolve() {
 void ImageWalk::find_manifest(const Digest& digest) {
     core_.read_rows(ref_.repository, repo::Query::one(repo::manifest_key(digest)),
                     [self = shared_from_this(), digest](const Result<std::vector<repo::Row>>& rows, bool) {
-                        if (!rows) return self->done_(tl::unexpected<Error>(rows.error()));
+                        if (!rows) return self->done_(std::unexpected<Error>(rows.error()));
                         if (rows->empty()) {
                             return self->done_(fail(Errc::not_found,
                                                     "no manifest " + digest.str() + " in " + self->ref_.repository));
                         }
                         const auto value = repo::ManifestValue::decode(rows->front().value);
-                        if (!value) return self->done_(tl::unexpected<Error>(value.error()));
+                        if (!value) return self->done_(std::unexpected<Error>(value.error()));
                         self->add({digest, value->size, true, value->media_type, 0});
                         self->step();
                     });

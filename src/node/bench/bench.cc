@@ -132,7 +132,7 @@ class Bench::Run {
 
     void give_up(Error error) {
         cancel();
-        bench_.finish(tl::unexpected<Error>(std::move(error)));  // the end of *this
+        bench_.finish(std::unexpected<Error>(std::move(error)));  // the end of *this
     }
 
     void fetch(std::uint64_t blob_size, bool by_rdma, std::shared_ptr<transport::ChunkSink> sink) {

@@ -39,7 +39,7 @@ void Core::act(directory::Action& action) {
         if (const auto ask = asks_.find(failed->id); ask != asks_.end()) {
             const auto answer = std::move(ask->second);
             asks_.erase(ask);
-            answer(tl::unexpected<Error>(failed->why));
+            answer(std::unexpected<Error>(failed->why));
             return;
         }
         downloads_.on_lookup_failed(*failed);

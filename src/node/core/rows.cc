@@ -45,7 +45,7 @@ void Core::read_rows(std::string_view repository, repo::Query query, Wait wait, 
     if (about_to_join()) {
         return later(kJoinedYet, [=, this, name = std::string(repository)] { read_rows(name, query, wait, answer); });
     }
-    if (auto status = may_speak(); !status) return answer(tl::unexpected<Error>(status.error()), false);
+    if (auto status = may_speak(); !status) return answer(std::unexpected<Error>(status.error()), false);
     if (wait == Wait::briefly) return ask_owners(repository, std::move(query), std::move(answer));
     read_behind_chunks(std::string(repository), query, std::move(answer), parts_.now());
 }

@@ -51,7 +51,7 @@ std::vector<Finding> ports(const config::Config& config, const Running& running)
                                    std::pair{"--admin-listen", config.admin.listen}}) {
         if (at.empty()) continue;
         const auto listener = uv::Listener::tcp(loop, at, {1, flag}, [](const uv::Fd&, const Endpoint&) {});
-        found.push_back(judge_port(flag, at, listener ? Status() : Status(tl::unexpect, listener.error()), running));
+        found.push_back(judge_port(flag, at, listener ? Status() : Status(std::unexpect, listener.error()), running));
     }
     return found;
 }

@@ -336,12 +336,12 @@ RdmaFacts look_at_rdma(const config::Rdma& rdma) {
     {
         auto opened = IbVerbs::open({ack_timeout, tos});
         if (!opened) {
-            facts.opened = Status(tl::unexpect, opened.error());
+            facts.opened = Status(std::unexpect, opened.error());
             return facts;
         }
         facts.devices = (*opened)->devices();
         const auto port = (*opened)->listen({rdma.listen_addr, static_cast<std::uint16_t>(rdma.listen_port)});
-        if (!port) facts.listened = Status(tl::unexpect, port.error());
+        if (!port) facts.listened = Status(std::unexpect, port.error());
     }
     for (const Device& device : facts.devices) {
         if (!device.works() || device.addresses.empty()) continue;

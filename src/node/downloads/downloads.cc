@@ -91,7 +91,7 @@ Downloads::Ticket Downloads::acquire(const Digest& digest, std::optional<std::ui
             if (report && report->good) {
                 done({});
             } else if (!report && parts_.store.find(digest)) {
-                done(tl::unexpected<Error>(report.error()));  // it could not be read just now
+                done(std::unexpected<Error>(report.error()));  // it could not be read just now
             } else {
                 acquire(digest, size, as_home, holder, done);  // it was withdrawn
             }
@@ -162,7 +162,7 @@ void Downloads::open_partial(const transfer::OpenPartial& action) {
                 download.size = size;
                 pass_or_refuse(digest, opened.error());
             } else {
-                parts_.transfer.on_opened(parts_.now(), digest, Status(tl::unexpect, opened.error()), {},
+                parts_.transfer.on_opened(parts_.now(), digest, Status(std::unexpect, opened.error()), {},
                                           parts_.transfer_out);
             }
             parts_.drain();
@@ -421,7 +421,7 @@ void Downloads::fail_all(const Digest& digest, const Error& error) {
     }
     if (!parts_.store.find(digest)) parts_.directory.on_gone(parts_.now(), digest, parts_.directory_out);
     parts_.store.park_partial(digest);
-    for (auto& [ticket, waiter] : download.waiters) waiter(Status(tl::unexpect, error));
+    for (auto& [ticket, waiter] : download.waiters) waiter(Status(std::unexpect, error));
     for (const StreamId id : download.streams) {
         const auto stream = take_stream(id);
         if (stream && !stream->told_all) stream->on_news({nullptr, stream->ready, false, error});

@@ -26,7 +26,7 @@ void Downloads::open(const Digest& digest, std::function<void(Result<std::shared
         }
         parts_.store.check_file(digest, [digest, error = file.error(), done](bool here) {
             if (here) {
-                done(tl::unexpected<Error>(error));
+                done(std::unexpected<Error>(error));
             } else {
                 done(fail(Errc::not_found, digest.str() + " is not here any more"));
             }

@@ -74,7 +74,7 @@ void Downloads::pass_or_refuse(const Digest& digest, const Error& why) {
         if (!download.passing) begin_passing(digest, download, why);
         advance_streams(digest, false);
     }
-    for (auto& [ticket, waiter] : waiters) waiter(Status(tl::unexpect, why));
+    for (auto& [ticket, waiter] : waiters) waiter(Status(std::unexpect, why));
     for (const auto& tell : refused) tell({nullptr, 0, false, no_memory(pass_reserved_)});
 }
 
@@ -280,7 +280,7 @@ struct SmallReading {
 };
 
 Status take_news(SmallReading& reading, const StreamNews& news) {
-    if (news.failed) return tl::unexpected<Error>(*news.failed);
+    if (news.failed) return std::unexpected<Error>(*news.failed);
     const std::size_t before = reading.bytes.size();
     reading.bytes.resize(news.ready_end);
     FR_TRY_ASSIGN(const auto got, news.file->pread(std::span(reading.bytes).subspan(before), before));
@@ -302,7 +302,7 @@ void Downloads::read_through(const Digest& digest, std::uint64_t size, std::func
             reading->over = true;
             close_stream(reading->id);
             acquire(digest, size, false, std::nullopt, [this, digest, done](const Status& here) {
-                if (!here) return done(tl::unexpected<Error>(here.error()));
+                if (!here) return done(std::unexpected<Error>(here.error()));
                 parts_.store.read_small(digest, store::Store::kSmallMax, done);
             });
             return;
@@ -311,7 +311,7 @@ void Downloads::read_through(const Digest& digest, std::uint64_t size, std::func
         if (taken && !news.done) return move_stream(reading->id, reading->bytes.size());
         reading->over = true;
         close_stream(reading->id);
-        if (!taken) return done(tl::unexpected<Error>(taken.error()));
+        if (!taken) return done(std::unexpected<Error>(taken.error()));
         if (digest_of(digest.alg, reading->bytes) == digest) return done(std::move(reading->bytes));
         done(fail(Errc::corrupt, "what passed through does not have the digest " + digest.str()));
     };
@@ -326,7 +326,7 @@ void Downloads::read_small(const Digest& digest, std::optional<std::uint64_t> si
     acquire(digest, size, false, std::nullopt, [this, digest, size, done = std::move(done)](const Status& here) {
         if (here) return parts_.store.read_small(digest, store::Store::kSmallMax, done);
         if (size && cannot_be_kept(here.error())) return read_through(digest, *size, done);
-        done(tl::unexpected<Error>(here.error()));
+        done(std::unexpected<Error>(here.error()));
     });
 }
 

@@ -121,14 +121,14 @@ struct Doorkeeper::State : std::enable_shared_from_this<State> {
 
     void identify(const http::Request& request, const Client& client, Answered answered) {
         auto shown = access::parse_authorization(request.headers.get("Authorization"));
-        if (!shown) return answered(tl::unexpected(wrong(shown.error().what)));
+        if (!shown) return answered(std::unexpected(wrong(shown.error().what)));
         if (std::holds_alternative<std::monostate>(*shown)) {
             return answered(Caller{client.certified, {}, !client.certified.empty()});
         }
         const auto* token = std::get_if<access::Token>(&*shown);
         const bool secret = token == nullptr || !is_of_nobody(token->text);
         if (secret && !client.sealed && !client.loopback && !rules->in_clear) {
-            return answered(tl::unexpected(r::make_error(r::ErrorCode::denied,
+            return answered(std::unexpected(r::make_error(r::ErrorCode::denied,
                                                          "passwords and tokens are taken over TLS only: whoever is on "
                                                          "the way reads them")));
         }
@@ -148,12 +148,12 @@ struct Doorkeeper::State : std::enable_shared_from_this<State> {
         const std::uint64_t now = wall_clock_ms();
         if (text.starts_with(access::kTicketPrefix)) {
             const auto ticket = access::open_ticket(keys, text, now);
-            if (!ticket) return tl::unexpected(wrong(ticket.error().what));
+            if (!ticket) return std::unexpected(wrong(ticket.error().what));
             return Caller{ticket->user, {}, true};
         }
-        if (!rules->issuer) return tl::unexpected(wrong("the token is not of this mesh"));
+        if (!rules->issuer) return std::unexpected(wrong("the token is not of this mesh"));
         auto claims = rules->issuer->verify(text, now / 1000);
-        if (!claims) return tl::unexpected(wrong(claims.error().what));
+        if (!claims) return std::unexpected(wrong(claims.error().what));
         std::string user = claims->subject;
         return Caller{std::move(user), *std::move(claims), true};
     }
@@ -218,7 +218,7 @@ struct Doorkeeper::State : std::enable_shared_from_this<State> {
     }
 
     void look_at(access::Password password, Whence whence, Answered answered) {
-        if (rules->users.size() == 0) return answered(tl::unexpected(wrong("this registry has no passwords")));
+        if (rules->users.size() == 0) return answered(std::unexpected(wrong("this registry has no passwords")));
         // What bcrypt does not look at makes no other password: each ending would be looked at anew, and pardon the
         // wrong ones from there.
         if (password.secret.size() > access::kBcryptBytes) password.secret.resize(access::kBcryptBytes);
@@ -227,12 +227,12 @@ struct Doorkeeper::State : std::enable_shared_from_this<State> {
         const Instant now = monotonic_now();
         // To say it again is no further guess: a client that keeps a wrong one would lock out its whole machine.
         if (const Instant* until = refused.find(key); until != nullptr && now < *until) {
-            return answered(tl::unexpected(wrong(kWrongPassword)));
+            return answered(std::unexpected(wrong(kWrongPassword)));
         }
         const Instant* const known_until = known.find(key);
         const bool right = known_until != nullptr && now < *known_until;
         if (is_held_up(now, whence, password.user, right)) {
-            return answered(tl::unexpected(late(r::ErrorCode::too_many_requests,
+            return answered(std::unexpected(late(r::ErrorCode::too_many_requests,
                                                 "too many wrong passwords from there; wait a minute", 60)));
         }
         if (right) {
@@ -246,7 +246,7 @@ struct Doorkeeper::State : std::enable_shared_from_this<State> {
         });
         if (looks.size() >= kLooksMax || of_them >= kWrongMax) {
             count(now, whence, &Wrong::guesses);
-            return answered(tl::unexpected(late(r::ErrorCode::unavailable, "too many clients log in at once", 1)));
+            return answered(std::unexpected(late(r::ErrorCode::unavailable, "too many clients log in at once", 1)));
         }
         looks[key] = {std::move(password), std::move(whence), {std::move(answered)}};
         look(key);
@@ -291,7 +291,7 @@ struct Doorkeeper::State : std::enable_shared_from_this<State> {
             if (right) {
                 answered(Caller{user, {}, true});
             } else {
-                answered(tl::unexpected(wrong(kWrongPassword)));
+                answered(std::unexpected(wrong(kWrongPassword)));
             }
         }
     }

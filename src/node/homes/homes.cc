@@ -76,7 +76,7 @@ void Homes::become_home(const Digest& digest, std::uint64_t size, std::optional<
         return fetch_and_mark(digest, size, holder, std::move(done));
     }
     downloads_.verify(digest, [=, this, done = std::move(done)](const Result<store::VerifyReport>& report) {
-        if (!report && parts_.store.find(digest)) return done(tl::unexpected<Error>(report.error()));
+        if (!report && parts_.store.find(digest)) return done(std::unexpected<Error>(report.error()));
         if (report && report->good) hashed_.put(digest, parts_.now());
         fetch_and_mark(digest, size, holder, done);
     });

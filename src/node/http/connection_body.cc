@@ -104,7 +104,7 @@ void HttpConnection::fail_body(Error error) {
         deliver_block();
         if (closed_ || phase_ == Phase::lingering) return;  // that block was one too many, and is answered
     }
-    end_body(tl::unexpected<Error>(std::move(error)));
+    end_body(std::unexpected<Error>(std::move(error)));
     // A handler that does not answer a broken body must not keep the connection for ever.
     if (!closed_ && !answering_ && exchange_) set_deadline(worker_.options().progress_deadline);
 }

@@ -46,7 +46,7 @@ class WholeBodySink final : public BodySink {
         if (status) {
             give(std::move(body_));
         } else {
-            give(tl::unexpected<Error>(std::move(status).error()));
+            give(std::unexpected<Error>(std::move(status).error()));
         }
     }
 

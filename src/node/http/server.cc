@@ -172,7 +172,7 @@ Status HttpServer::listen(const Endpoint& address, const std::string& flag) {
                                               acceptor->accept(std::move(fd), std::move(peer));
                                           });
         if (!listener) {
-            status = tl::unexpected<Error>(std::move(listener).error());
+            status = std::unexpected<Error>(std::move(listener).error());
             return;
         }
         if (address_.empty()) address_ = listener->address();
@@ -189,7 +189,7 @@ Status HttpServer::listen_unix(const std::string& path) {
                 acceptor->accept(std::move(fd), std::move(peer));
             });
         if (!listener) {
-            status = tl::unexpected<Error>(std::move(listener).error());
+            status = std::unexpected<Error>(std::move(listener).error());
             return;
         }
         acceptor_->listeners.push_back(*std::move(listener));

@@ -33,12 +33,12 @@ void Listings::want(Origin& origin, const std::string& repository, const std::st
 
 void Listings::end(const std::string& key, Result<Origin::Listing> said) {
     const auto waiting = waiting_.extract(key);
-    Result<Listing> answer = tl::unexpected<Error>(Error{});
+    Result<Listing> answer = std::unexpected<Error>(Error{});
     if (said) {
         answer = std::make_shared<const Origin::Listing>(std::move(*said));
         known_.put(key, {*answer, clock_()}, (*answer)->body.size() + key.size());
     } else {
-        answer = tl::unexpected<Error>(said.error());
+        answer = std::unexpected<Error>(said.error());
     }
     for (const Done& done : waiting.mapped()) done(answer);
 }

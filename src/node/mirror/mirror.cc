@@ -102,7 +102,7 @@ void Mirror::renew(const std::string& repository, const std::vector<repo::Row>& 
     };
     if (!is_old(rows.front())) return tag_next({});
     const auto value = repo::ManifestValue::decode(rows.front().value);
-    if (!value) return tag_next(tl::unexpected<Error>(value.error()));
+    if (!value) return tag_next(std::unexpected<Error>(value.error()));
     renew_manifest(repository, *digest, *value, tag_next);
 }
 
@@ -115,7 +115,7 @@ void Mirror::renew_manifest(const std::string& repository,
     core_.downloads().acquire(digest, value.size, false, std::nullopt, [=, this](const Status& here) {
         if (!here) return done(here);
         core_.store().read_small(digest, store::Store::kSmallMax, [=, this](const Result<Bytes>& bytes) {
-            if (!bytes) return done(tl::unexpected<Error>(bytes.error()));
+            if (!bytes) return done(std::unexpected<Error>(bytes.error()));
             const auto parsed = r::parse_mirrored_manifest(*bytes, value.media_type);
             if (!parsed) return done(fail(Errc::corrupt, parsed.error().message));
             for (const auto& child : parsed->manifests) {
@@ -139,7 +139,7 @@ void Mirror::list(const std::string& repository, const std::string& path, Listin
     Origin& origin = origin_of(repository);
     const Status may = questions_.may_ask(repository);
     if (!may && !listings_.knows(origin, upstream_name(repository), path)) {
-        return done(tl::unexpected<Error>(may.error()));
+        return done(std::unexpected<Error>(may.error()));
     }
     const auto open = std::make_shared<Listings::Done>(std::move(done));
     listings_.want(origin, upstream_name(repository), path,
@@ -177,7 +177,7 @@ void Mirror::refuse(const std::string& repository, const std::string& key, const
     Told told = Told::nothing;
     if (same_for_all && !known) told = Told::missing;
     if (error.code == Errc::unavailable || error.code == Errc::unsupported) told = Told::not_now;
-    questions_.answer(key, tl::unexpected<Error>(error), {told, kRefusalLives});
+    questions_.answer(key, std::unexpected<Error>(error), {told, kRefusalLives});
 }
 
 void Mirror::answer(const std::string& key, const Status& written, Duration lives) {
@@ -205,7 +205,7 @@ void Mirror::want(const std::string& repository, const r::Reference& reference, 
     if (rule.look == Look::again) return look_up(std::move(done));
     core_.read_rows(
         repository, repo::Query::tag(repo::tag_key(tag)), [=](const Result<std::vector<repo::Row>>& rows, bool) {
-            if (!rows) return done(tl::unexpected<Error>(rows.error()));
+            if (!rows) return done(std::unexpected<Error>(rows.error()));
             if (!rows->empty()) return done({});
             if (rule.look == Look::once) return look_up(done);
             done(fail(Errc::not_found, "no tag " + tag + " here, and [[upstream-tags]] keeps it from upstream"));
@@ -231,7 +231,7 @@ void Mirror::check_tag(const std::string& repository, const std::string& tag, co
         };
         if (!found->bytes.empty()) return take(repository, std::move(*found), name_it);
         core_.read_rows(repository, rows_of_tag, [=, this](const Rows& rows, bool) {
-            if (!rows) return answer(key, tl::unexpected<Error>(rows.error()), {});
+            if (!rows) return answer(key, std::unexpected<Error>(rows.error()), {});
             const auto value =
                 rows->size() == 2 ? repo::TagValue::decode(rows->back().value) : fail(Errc::not_found, "");
             if (value && value->manifest == digest) return answer(key, {}, lives);
@@ -383,7 +383,7 @@ void Mirror::mark(const std::string& repository, const std::set<Digest>& blobs, 
 void Mirror::prove(const std::string& repository, const Digest& digest, const repo::BlobLinkValue& link, Done done) {
     if (!link.manifest) return done({});
     marks_.look(rows_in(site_of(repository)), digest, [=, this, done = std::move(done)](Result<bool> others) {
-        if (!others) return done(tl::unexpected<Error>(others.error()));
+        if (!others) return done(std::unexpected<Error>(others.error()));
         *others ? want_blob(repository, digest, done) : done({});  // after that its row names no manifest
     });
 }

@@ -48,7 +48,7 @@ void PrivateMarks::look(const std::string& account,
     using Rows = Result<std::vector<repo::Row>>;
     const std::string repository = repository_of(digest);
     core_.read_rows(repository, repo::Query::one(digest.str()), [=, this](const Rows& marked, bool) {
-        if (!marked && marked.error().code != Errc::unavailable) return done(tl::unexpected<Error>(marked.error()));
+        if (!marked && marked.error().code != Errc::unavailable) return done(std::unexpected<Error>(marked.error()));
         if (!marked) return done(true);  // nobody can say that there is none
         if (marked->empty()) return done(false);
         const repo::Query two = repo::Query::prefix(key_of(digest, {}), {}, 2);  // of two one is another's

@@ -191,7 +191,7 @@ class UpstreamOrigin::Small final : private upstream::HttpReceiver {
         if (status || (size_only_ && !headers.fields().empty())) status = judged_;
         const Done done = std::move(done_);
         owner_.last_status_ = status_;
-        if (!status) return done(tl::unexpected<Error>(status.error()));
+        if (!status) return done(std::unexpected<Error>(status.error()));
         done(this);
     }
 
@@ -287,7 +287,7 @@ void UpstreamOrigin::range(const Place& place, const Digest& digest, http::ByteR
     wanted.small = true;
     wanted.unchecked = true;
     ask(std::move(wanted), [part, digest, done = std::move(done)](Result<Small*> answer) {
-        if (!answer) return done(tl::unexpected<Error>(answer.error()));
+        if (!answer) return done(std::unexpected<Error>(answer.error()));
         const std::string range = "bytes " + std::to_string(part.first) + "-" + std::to_string(part.last) + "/";
         const bool right = (*answer)->headers.get("Content-Range").starts_with(range);
         if (!right || (*answer)->body.size() != part.size()) {
@@ -317,7 +317,7 @@ void UpstreamOrigin::manifest(const std::string& repository,
             if (!answer && digest_only && (may_take_get(last_status_) || lies)) {
                 return this->manifest(repository, reference, false, done);
             }
-            if (!answer) return done(tl::unexpected<Error>(answer.error()));
+            if (!answer) return done(std::unexpected<Error>(answer.error()));
             Manifest manifest;
             manifest.media_type = registry::plain_media_type((*answer)->headers.get("Content-Type"));
             if (registry::is_schema1(manifest.media_type)) {
@@ -349,7 +349,7 @@ void UpstreamOrigin::blob_size(const std::string& repository, const Digest& dige
             if (!answer && (answer.error().code == Errc::not_found || refused)) {
                 return size_of_first_byte(repository, digest, done);
             }
-            if (!answer) return done(tl::unexpected<Error>(answer.error()));
+            if (!answer) return done(std::unexpected<Error>(answer.error()));
             const auto size = size_in((*answer)->headers.get("Content-Length"));
             // registry.istio.io leaves it out
             if (!size || !can_have_size(digest, *size)) return size_of_first_byte(repository, digest, done);
@@ -365,7 +365,7 @@ void UpstreamOrigin::size_of_first_byte(const std::string& repository, const Dig
     first.most = 1 + kErrorBytesMax;
     first.small = true;
     ask(std::move(first), [done](Result<Small*> answer) {
-        if (!answer) return done(tl::unexpected<Error>(answer.error()));
+        if (!answer) return done(std::unexpected<Error>(answer.error()));
         const std::string_view range = (*answer)->headers.get("Content-Range");  // bytes 0-0/SIZE
         done(size_in(range.empty() ? (*answer)->headers.get("Content-Length") : range.substr(range.find('/') + 1)));
     });
@@ -375,7 +375,7 @@ void UpstreamOrigin::listing(const std::string& repository, const std::string& p
     const std::string types = std::string(registry::kOciIndex) + ", application/json, */*";
     ask({repository, path, false, types, 0, manifest_bytes_ + kErrorBytesMax, true},
         [repository, done = std::move(done)](Result<Small*> answer) {
-            if (!answer) return done(tl::unexpected<Error>(answer.error()));
+            if (!answer) return done(std::unexpected<Error>(answer.error()));
             const http::Headers& headers = (*answer)->headers;
             done(Listing{std::string(as_text((*answer)->body)), std::string(headers.get("Content-Type")),
                          std::string(headers.get("OCI-Filters-Applied")), next_of(headers.get("Link"), repository)});

@@ -144,8 +144,8 @@ struct Preheat::Question {
 };
 
 void Preheat::begin(PreheatOrder order, Begun done) {
-    if (const auto count = read_count(order.nodes); !count) return done(tl::unexpected<Error>(count.error()));
-    if (const auto known = check_platform(order.platform); !known) return done(tl::unexpected<Error>(known.error()));
+    if (const auto count = read_count(order.nodes); !count) return done(std::unexpected<Error>(count.error()));
+    if (const auto known = check_platform(order.platform); !known) return done(std::unexpected<Error>(known.error()));
     auto question = std::make_shared<Question>();
     question->any_platform = order.platform.empty() || order.platform == "all";
     if (order.platform.empty()) order.platform = kOwnPlatform;
@@ -231,7 +231,7 @@ void Preheat::read_small(const r::Name& name, const r::Descriptor& blob,
 }
 
 void Preheat::begin(Question& question) {
-    const auto refuse = [&](Error why) { question.done(tl::unexpected<Error>(std::move(why))); };
+    const auto refuse = [&](Error why) { question.done(std::unexpected<Error>(std::move(why))); };
     if (question.failed) return refuse(*question.failed);
     if (question.children == 0 && !question.platforms.empty()) {
         return refuse({Errc::not_found, 0, "the image is not for " + question.order.platform + "; it is for " +

@@ -171,7 +171,7 @@ void LinkRelease::release() {
 /// Its links stay, and its blobs with them, unless it is asked again.
 void LinkRelease::give_up(const Error& why) {
     Released nothing;
-    nothing.known = tl::unexpected<Error>(why);
+    nothing.known = std::unexpected<Error>(why);
     done_(std::move(nothing));
 }
 

@@ -99,14 +99,14 @@ void Service::manifest_bytes(const Digest& digest, std::uint64_t size, bool heal
                                                                   done = std::move(done)](Status here) {
         if (!here && cannot_be_kept(here.error())) {
             const auto keep = [this, digest, done](Result<Bytes> read) {
-                if (!read) return done(tl::unexpected<Error>(read.error()));
+                if (!read) return done(std::unexpected<Error>(read.error()));
                 auto bytes = std::make_shared<const std::string>(as_text(*read));
                 manifests_.put(digest, bytes, bytes->size());
                 done(std::move(bytes));
             };
             return core_.downloads().read_through(digest, size, keep);
         }
-        if (!here) return done(tl::unexpected<Error>(here.error()));
+        if (!here) return done(std::unexpected<Error>(here.error()));
         core_.store().read_small(digest, store::Store::kSmallMax, [this, digest, size, heal,
                                                                    done](Result<Bytes> read) {
             if (read) {
@@ -115,7 +115,7 @@ void Service::manifest_bytes(const Digest& digest, std::uint64_t size, bool heal
                 return done(std::move(bytes));
             }
             if (heal && !core_.store().find(digest)) return manifest_bytes(digest, size, false, done);
-            done(tl::unexpected<Error>(read.error()));
+            done(std::unexpected<Error>(read.error()));
         });
     });
 }
@@ -194,7 +194,7 @@ void Service::delete_tags_of(const std::string& repository, const Digest& digest
     core_.read_rows(
         repository, repo::Query::prefix(std::string(repo::kTagPrefix), std::move(after), kRowsPage),
         [this, repository, digest, done = std::move(done)](Result<std::vector<repo::Row>> page, bool more) {
-            if (!page) return done(tl::unexpected<Error>(page.error()));
+            if (!page) return done(std::unexpected<Error>(page.error()));
             std::vector<repo::Change> changes;
             for (const auto& tag : *page) {
                 const auto value = repo::TagValue::decode(tag.value);

@@ -91,7 +91,7 @@ void Service::resolve(const Name& name, Sight sight, Core::Wait wait, std::funct
     core_.read_rows(name.repository, any, wait,
                     [this, ours = name.repository, theirs = std::move(*theirs),
                      then = std::move(then)](Result<std::vector<repo::Row>> rows, bool) {
-                        if (!rows) return then(tl::unexpected<Error>(rows.error()));
+                        if (!rows) return then(std::unexpected<Error>(rows.error()));
                         if (mirror_ == nullptr && rows->empty()) return then(fail(Errc::unavailable, kStops));
                         then(rows->empty() ? Resolved{theirs, true} : Resolved{ours, false});
                     });
@@ -157,7 +157,7 @@ void Service::list_mirrored(const r::ListTags& ask,
                             const OnAnswer& answer) {
     mirror_->list(repository, path, [=, this](const Result<Listings::Listing>& said) {
         using Tags = Result<std::vector<std::string>>;
-        const Tags tags = said ? r::tags_of((*said)->body) : Tags(tl::unexpect, said.error());
+        const Tags tags = said ? r::tags_of((*said)->body) : Tags(std::unexpect, said.error());
         if (!tags && !found->empty()) return say(answer, list_breaks_off());
         if (!tags && is_missing(tags.error())) {
             return say(answer, upstream_said(tags.error(), r::ErrorCode::name_unknown));

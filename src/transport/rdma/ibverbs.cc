@@ -189,7 +189,7 @@ Result<std::unique_ptr<IbVerbs>> IbVerbs::open(Options options) {
                             "--device=/dev/infiniband)");
     }
     set_nonblocking(impl->channel->fd);
-    Status opened = tl::unexpected<Error>(Error{});  // of one, or what the last one said
+    Status opened = std::unexpected<Error>(Error{});  // of one, or what the last one said
     for (int i = 0; i < count; ++i) {
         if (Status one = impl->open_device(impl->contexts[i]); one || !opened) opened = std::move(one);
     }

@@ -21,7 +21,7 @@
 namespace fastreg::transport::rdma {
 
 /// Of errno.
-[[nodiscard]] inline tl::unexpected<Error> verbs_failed(std::string doing) {
+[[nodiscard]] inline std::unexpected<Error> verbs_failed(std::string doing) {
     return fail(Errc::network, std::move(doing), errno);
 }
 void set_nonblocking(int fd);

@@ -30,7 +30,7 @@ std::vector<DeviceIndex> used_devices(const Verbs& verbs) {
     return used;
 }
 
-tl::unexpected<Error> not_allowed(std::size_t landing_min, int os_errno) {
+std::unexpected<Error> not_allowed(std::size_t landing_min, int os_errno) {
     return fail(Errc::permission_denied,
                 "pinning the memory of " + std::to_string(landing_min) + " RDMA slots of 4 MiB is not allowed; " +
                     std::string(kRaise),

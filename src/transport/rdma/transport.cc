@@ -72,7 +72,7 @@ Result<std::unique_ptr<RdmaTransport>> RdmaTransport::open(uv::Loop& loop, Optio
         impl->slots = impl->driver->slots();
         found = impl->driver->verbs().devices();
     });
-    if (!started) return tl::unexpected<Error>(std::move(started).error());
+    if (!started) return std::unexpected<Error>(std::move(started).error());
     impl->options = std::move(options);
     impl->note_devices(std::move(found));
     return std::unique_ptr<RdmaTransport>(new RdmaTransport(std::move(impl)));

@@ -185,7 +185,7 @@ void Shard::dial(Peer& peer) {
         [this, id = peer.id](auto outcome) { on_dialled(id, std::move(outcome)); });
 }
 
-void Shard::on_dialled(NodeId id, tl::expected<Greeted, GreetError> outcome) {
+void Shard::on_dialled(NodeId id, std::expected<Greeted, GreetError> outcome) {
     Peer& peer = peer_of(id);
     const auto done = std::move(peer.dial);  // ends with this call
     if (outcome || outcome.error().mute) {

@@ -119,7 +119,7 @@ class Shard final : public ConnOwner {
     void drop_if_up(NodeId id, const std::string& why);
     void ensure_dial(Peer& peer);
     void dial(Peer& peer);
-    void on_dialled(NodeId id, tl::expected<Greeted, GreetError> outcome);
+    void on_dialled(NodeId id, std::expected<Greeted, GreetError> outcome);
     void fail_waiting(Peer& peer, const std::string& why);
     void drop_stuck(Instant now);
     void on_tick();

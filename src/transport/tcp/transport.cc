@@ -94,7 +94,7 @@ struct TcpTransport::Impl {
             listening = reception->listen();
             if (!listening) reception.reset();
         });
-        if (!listening) return tl::unexpected(std::move(listening).error());
+        if (!listening) return std::unexpected(std::move(listening).error());
         return listening->port;
     }
 

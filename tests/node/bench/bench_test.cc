@@ -33,7 +33,7 @@ struct Pair {
     Result<BenchResult> run(const BenchOrder& order) {
         std::optional<Result<BenchResult>> end;
         if (auto begun = a.mesh->bench(order, [&](Result<BenchResult> result) { end = std::move(result); }); !begun) {
-            return tl::unexpected<Error>(begun.error());
+            return std::unexpected<Error>(begun.error());
         }
         CHECK_FALSE(end);
         REQUIRE(until(

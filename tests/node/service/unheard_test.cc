@@ -14,7 +14,7 @@ namespace {
 struct FarOrigin : FakeOrigin {
     void blob_size(const std::string&, const Digest&, OnSize done) override {
         ++asked;
-        done(tl::unexpected<Error>(says));
+        done(std::unexpected<Error>(says));
     }
     Error says{Errc::network, 0, "cannot connect"};
     int asked = 0;

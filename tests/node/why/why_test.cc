@@ -142,7 +142,7 @@ TEST_CASE("a blob that is not here: who has it, and what became of the copy") {
     blob.partial = store::PartialInfo{{}, 3 * kChunkSizeMin, ChunkMap(3)};
     CHECK(codes_of(blob) == Codes{"held_elsewhere", "part_left", "file_missing", "last_pull_failed",
                                   "home_without_bytes"});
-    blob.found = tl::unexpected<Error>(Error{Errc::unavailable, 0, "no owner answered"});
+    blob.found = std::unexpected<Error>(Error{Errc::unavailable, 0, "no owner answered"});
     CHECK(codes_of(blob).front() == "directory_silent");
     CHECK(known(blob));
 }
