@@ -185,7 +185,7 @@ int send(const char* path) {
     const double before = cpu_seconds();
     std::string request;
     std::array<char, 4096> piece{};
-    while (request.find("\r\n\r\n") == std::string::npos) {
+    while (!request.contains("\r\n\r\n")) {
         const auto got = need(recv(to, piece.data(), piece.size(), 0), "recv");
         if (got == 0) return 1;
         request.append(piece.data(), static_cast<std::size_t>(got));

@@ -47,7 +47,7 @@ Result<Credentials> parse_authorization(std::string_view field) {
     if (!is_scheme(scheme, "bearer")) {
         return fail(Errc::unsupported, "this registry knows the schemes Basic and Bearer only");
     }
-    if (rest.empty() || rest.size() > kTokenMax || rest.find(' ') != std::string_view::npos || has_control(rest)) {
+    if (rest.empty() || rest.size() > kTokenMax || rest.contains(' ') || has_control(rest)) {
         return fail(Errc::invalid_argument, "that is no token");
     }
     return Credentials{Token{std::string(rest)}};

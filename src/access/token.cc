@@ -138,7 +138,9 @@ Result<std::vector<Grant>> grants_of(const Json& claims) {
     return grants;
 }
 
-std::unexpected<Error> refuse(std::string why) { return fail(Errc::permission_denied, std::move(why)); }
+std::unexpected<Error> refuse(std::string why) {
+    return fail(Errc::permission_denied, std::move(why));
+}
 
 }  // namespace
 

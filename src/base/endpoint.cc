@@ -18,7 +18,7 @@ bool is_host_character(char c) {
 
 std::string Endpoint::str() const {
     if (host.empty()) return {};
-    const bool v6 = host.find(':') != std::string::npos;
+    const bool v6 = host.contains(':');
     return (v6 ? "[" + host + "]" : host) + ":" + std::to_string(port);
 }
 
@@ -34,8 +34,8 @@ Result<Endpoint> Endpoint::parse(std::string_view text) {
     if (!host.empty() && host.front() == '[') {
         if (host.back() != ']') return complain("has an unclosed bracket");
         host = host.substr(1, host.size() - 2);
-        if (host.find(':') == std::string_view::npos) return complain("has no IPv6 address in brackets");
-    } else if (host.find(':') != std::string_view::npos) {
+        if (!host.contains(':')) return complain("has no IPv6 address in brackets");
+    } else if (host.contains(':')) {
         return complain("is an IPv6 address without brackets");
     }
     if (host.empty()) host = "::";

@@ -41,7 +41,7 @@ struct NodeId {
         return value;
     }
     [[nodiscard]] static std::uint64_t big_endian(std::uint64_t value) {
-        return std::endian::native == std::endian::little ? __builtin_bswap64(value) : value;
+        return std::endian::native == std::endian::little ? std::byteswap(value) : value;
     }
 };
 

@@ -12,7 +12,7 @@ namespace fastreg {
 /// In the order in which they came, until one is erased.
 class NodeSet {
   public:
-    [[nodiscard]] bool contains(const NodeId& node) const { return std::ranges::find(nodes_, node) != nodes_.end(); }
+    [[nodiscard]] bool contains(const NodeId& node) const { return std::ranges::contains(nodes_, node); }
     /// True: it was not there.
     bool insert(const NodeId& node) {
         if (contains(node)) return false;

@@ -58,9 +58,8 @@ std::vector<OwnerChange> OwnerTable::removed(const std::vector<NodeId>& nodes) {
     std::vector<OwnerChange> changes;
     for (std::uint32_t i = 0; i < kShardCount; ++i) {
         const auto shard = static_cast<ShardId>(i);
-        const bool hit = std::ranges::any_of(top_[shard], [&](const NodeId& owner) {
-            return std::ranges::find(nodes, owner) != nodes.end();
-        });
+        const bool hit =
+            std::ranges::any_of(top_[shard], [&](const NodeId& owner) { return std::ranges::contains(nodes, owner); });
         if (!hit) continue;
         changes.push_back({shard, std::move(top_[shard])});
         rank(shard);

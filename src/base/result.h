@@ -74,14 +74,13 @@ using Status = Result<void>;
 #define FR_CONCAT(a, b) FR_CONCAT_(a, b)
 
 /// `FR_TRY(expr)` returns the error of a Status; `FR_TRY_ASSIGN(auto x, expr)` unpacks a Result.
-#define FR_TRY(expression)                                                            \
-    do {                                                                              \
-        auto fr_status_ = (expression);                                               \
+#define FR_TRY(expression)                                                                          \
+    do {                                                                                            \
+        auto fr_status_ = (expression);                                                             \
         if (!fr_status_) return ::std::unexpected<::fastreg::Error>(std::move(fr_status_).error()); \
     } while (0)
-#define FR_TRY_ASSIGN(declaration, expression)                                        \
-    auto FR_CONCAT(fr_result_, __LINE__) = (expression);                              \
-    if (!FR_CONCAT(fr_result_, __LINE__))                                             \
-        return ::std::unexpected<::fastreg::Error>(                                    \
-            std::move(FR_CONCAT(fr_result_, __LINE__)).error());                      \
+#define FR_TRY_ASSIGN(declaration, expression)                                                          \
+    auto FR_CONCAT(fr_result_, __LINE__) = (expression);                                                \
+    if (!FR_CONCAT(fr_result_, __LINE__))                                                               \
+        return ::std::unexpected<::fastreg::Error>(std::move(FR_CONCAT(fr_result_, __LINE__)).error()); \
     declaration = *std::move(FR_CONCAT(fr_result_, __LINE__))

@@ -348,10 +348,8 @@ Exit show_key(const Invocation& invocation, const AdminClient& node, const Conso
     if (answer.exit == Exit::unreachable && invocation.admin.empty()) {
         // A node that does not run has its key all the same.
         const auto sources = gather(invocation);
-        const auto config = sources ? config::load(*sources) : Result<config::Config>(
-                                                                   std::unexpect, sources.error());
-        const auto key = config ? node::load_key(*config)
-                                : Result<std::string>(std::unexpect, config.error());
+        const auto config = sources ? config::load(*sources) : Result<config::Config>(std::unexpect, sources.error());
+        const auto key = config ? node::load_key(*config) : Result<std::string>(std::unexpect, config.error());
         if (!key) {
             console.complain(describe(key.error()) + "; and " + answer.complaint);
             return key.error().code == Errc::not_found ? Exit::unreachable : Exit::failed;

@@ -55,7 +55,7 @@ std::vector<std::string> normalized(std::span<const std::string> arguments) {
             out.insert(out.end(), arguments.begin() + static_cast<std::ptrdiff_t>(i), arguments.end());
             break;
         }
-        const bool boolean = std::find(flags.begin(), flags.end(), word) != flags.end();
+        const bool boolean = std::ranges::contains(flags, word);
         if (boolean && i + 1 < arguments.size() &&
             (arguments[i + 1] == "true" || arguments[i + 1] == "false")) {
             out.push_back(word + "=" + arguments[++i]);
@@ -231,9 +231,9 @@ class Parser {
             const auto flag = what.find("--");
             if (flag != std::string::npos) return what.substr(flag, what.find(' ', flag) - flag) + " takes no value";
         }
-        if (what.find(" required") == std::string::npos) return what;
+        if (!what.contains(" required")) return what;
         if (what.starts_with("--")) {
-            const bool twice = what.find(": At Most ") != std::string::npos;
+            const bool twice = what.contains(": At Most ");
             return what.substr(0, what.find(':')) + (twice ? " is given more than once" : " wants a value behind it");
         }
         const std::string word = what.substr(0, what.find(' '));

@@ -42,8 +42,7 @@ std::string human_millis(double millis) {
 std::string human_share(std::uint64_t part, std::uint64_t whole) {
     if (whole == 0) return "-";
     const double percent = 100 * static_cast<double>(part) / static_cast<double>(whole);
-    return part == 0 || percent >= 9.95 ? std::format("{:.0f} %", percent)
-                                        : std::format("{:.1f} %", percent);
+    return part == 0 || percent >= 9.95 ? std::format("{:.0f} %", percent) : std::format("{:.1f} %", percent);
 }
 
 std::string grouped(std::uint64_t count) {

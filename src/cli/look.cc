@@ -115,8 +115,11 @@ void print_status(const Json& status, const Console& console) {
                           grouped(number_at(status, {"links", "clear"})) + " without");
     }
     for (const Json& key : at(status, {"links", "keys"})) {
-        line("", std::format("key {} ({}) {}", text_at(key, {"fingerprint"}), text_at(key, {"use"}),
-                             counted(number_at(key, {"links"}), "link")));
+        line("",
+             std::format("key {} ({}) {}",
+                         text_at(key, {"fingerprint"}),
+                         text_at(key, {"use"}),
+                         counted(number_at(key, {"links"}), "link")));
     }
     for (const char* name : {"http", "gossip", "transfer", "rdma", "admin"}) {
         const std::string address = text_at(status, {"listen", name});
@@ -191,9 +194,8 @@ Answer all_blobs(const AdminClient& node, std::uint64_t limit) {
     for (;;) {
         const std::uint64_t left = limit == 0 ? kBlobsPage : limit - all.json.size();
         const std::uint64_t page = std::min(left, kBlobsPage);
-        Answer answer = ask(node, "GET",
-                            std::format("/v1/blobs?limit={}{}{}", page,
-                                        after.empty() ? "" : "&after=", after));
+        Answer answer =
+            ask(node, "GET", std::format("/v1/blobs?limit={}{}{}", page, after.empty() ? "" : "&after=", after));
         if (!answer.ok()) return answer;
         for (const Json& blob : at(answer.json, {"blobs"})) all.json.push_back(blob);
         const std::string next = text_at(answer.json, {"next"});

@@ -16,7 +16,7 @@ namespace {
 Result<AdminTarget> find_node(const Invocation& invocation) {
     if (!invocation.admin.empty()) {
         // The `ready` line and `status` name the socket; whoever copies it means it.
-        if (invocation.admin.find('/') != std::string::npos) {
+        if (invocation.admin.contains('/')) {
             return AdminTarget{config::absolute(invocation.admin, working_dir()), {}};
         }
         auto address = Endpoint::parse(invocation.admin);

@@ -74,8 +74,8 @@ Exit check_config(const Invocation& invocation, const Console& console) {
     Invocation with_file = invocation;
     if (!invocation.argument.empty()) with_file.config_file = invocation.argument;
     const auto sources = gather(with_file);
-    const auto loaded = sources ? config::load_with_origins(*sources)
-                                : Result<config::Loaded>(std::unexpect, sources.error());
+    const auto loaded =
+        sources ? config::load_with_origins(*sources) : Result<config::Loaded>(std::unexpect, sources.error());
     if (!loaded) {
         const std::string what = sources ? loaded.error().what : describe(sources.error());
         if (invocation.json) {

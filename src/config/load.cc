@@ -222,7 +222,7 @@ class Loader {
                 complain(place_of(item.source()) + " [[upstream-tags]] policy: '" + policy.substr(0, 200) +
                          "' is none of immutable, revalidate, never-upstream, and no time such as 1h");
             }
-            if (rule.tags.find(':') == std::string::npos) {
+            if (!rule.tags.contains(':')) {
                 complain(place_of(item.source()) +
                          " [[upstream-tags]] tags: wants REGISTRY/REPOSITORY:TAG, such as docker.io/library/*:latest");
             }
@@ -350,11 +350,8 @@ class Loader {
     // Kubernetes puts FASTREG_SERVICE_HOST, FASTREG_PORT_8080_TCP and the like into every container
     // beside a service named "fastreg"; they are not meant for this program.
     [[nodiscard]] static bool made_by_kubernetes(std::string_view name, std::string_view value) {
-        return name.find("_SERVICE_HOST") != std::string_view::npos ||
-               name.find("_SERVICE_PORT") != std::string_view::npos ||
-               name.find("_TCP") != std::string_view::npos ||
-               name.find("_UDP") != std::string_view::npos ||
-               (name.ends_with("_PORT") && value.find("://") != std::string_view::npos);
+        return name.contains("_SERVICE_HOST") || name.contains("_SERVICE_PORT") || name.contains("_TCP") ||
+               name.contains("_UDP") || (name.ends_with("_PORT") && value.contains("://"));
     }
 
     void read_variable(const std::string& name, const std::string& value) {

@@ -61,7 +61,7 @@ std::optional<std::string> nearest(std::string_view word, std::span<const std::s
         }
         // So do the last words of a flag, as in "--tls-cert" for "--http-tls-cert".
         const std::string bare = typed.substr(std::min(typed.find_first_not_of('-'), typed.size()));
-        if (bare.find('-') != std::string::npos && name.ends_with("-" + bare)) {
+        if (bare.contains('-') && name.ends_with("-" + bare)) {
             far = std::min<std::size_t>(far, 1);
         }
         if (far < best) {

@@ -105,7 +105,7 @@ void Announcer::compare_everything(Instant now) {
 
 void Announcer::on_owner_changes(Instant now, const std::vector<OwnerChange>& changes, Outbox&) {
     const auto contains = [](const std::vector<NodeId>& nodes, const NodeId& node) {
-        return std::ranges::find(nodes, node) != nodes.end();
+        return std::ranges::contains(nodes, node);
     };
     // Members often change in crowds: one comparison for all of them.
     const auto at = now + mesh_.options.batch_delay;

@@ -26,7 +26,7 @@ constexpr int kTellSoon = 5;
 constexpr int kTellTimes = 20;
 
 bool contains(const std::vector<NodeId>& nodes, const NodeId& node) {
-    return std::ranges::find(nodes, node) != nodes.end();
+    return std::ranges::contains(nodes, node);
 }
 
 }  // namespace

@@ -298,7 +298,7 @@ std::vector<NodeId> Gossip::Core::audience() {
         if (at >= warm_.size() && warm(id)) continue;  // it is among the open ones
         const Member* member = table_.find(id);
         if (member == nullptr || !member->reachable()) continue;
-        if (std::find(chosen.begin(), chosen.end(), id) == chosen.end()) chosen.push_back(id);
+        if (!std::ranges::contains(chosen, id)) chosen.push_back(id);
     }
     if (!chosen.empty()) return chosen;
     return table_.reachable().pick(rng_, options_.gossip_fanout, [](const NodeId&) { return true; });
@@ -398,7 +398,7 @@ std::optional<std::string> Gossip::Core::broken_invariant() const {
     const auto never_expires = [this](const Member& m) {
         if (m.reachable() || m.id == table_.self().id) return false;
         const std::pair item(expiry_of(m, table_.since(m.id)), m.id);
-        return item.first != Instant::never() && std::ranges::find(expiry_, item) == expiry_.end();
+        return item.first != Instant::never() && !std::ranges::contains(expiry_, item);
     };
     if (table_.any(never_expires)) return "a member that never expires";
     if (!broadcasts_.empty() && started_ && gossip_at_ == Instant::never()) {

@@ -7,8 +7,7 @@
 namespace fastreg::gossip {
 
 bool is_name(const Endpoint& place) {
-    return place.host.find_first_not_of("0123456789.") != std::string::npos &&
-           place.host.find(':') == std::string::npos;
+    return place.host.find_first_not_of("0123456789.") != std::string::npos && !place.host.contains(':');
 }
 
 void Joiner::set_seeds(std::vector<Endpoint> seeds) {
@@ -17,7 +16,7 @@ void Joiner::set_seeds(std::vector<Endpoint> seeds) {
 }
 
 void Joiner::add_seed(const Endpoint& seed) {
-    if (std::find(seeds_.begin(), seeds_.end(), seed) != seeds_.end()) return;
+    if (std::ranges::contains(seeds_, seed)) return;
     if (seeds_.size() == options_.seeds_max) seeds_.erase(seeds_.begin());
     seeds_.push_back(seed);
 }
@@ -47,7 +46,7 @@ std::vector<Endpoint> Joiner::turn(Instant now, bool alone, Rng& rng) {
     if (alone) {
         // Beside the seeds, not among them: where all addresses have changed, a seed is one of 65.
         for (Endpoint& hint : some_of(hints_, options_.join_parallel)) {
-            if (std::ranges::find(places, hint) == places.end()) places.push_back(std::move(hint));
+            if (!std::ranges::contains(places, hint)) places.push_back(std::move(hint));
         }
         // The first turn meets a mesh that is there; later ones must not hammer one that is not.
         at_ = now + pause_ + Duration{static_cast<std::int64_t>(static_cast<double>(pause_.count()) * rng.unit() / 4)};

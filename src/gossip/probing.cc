@@ -129,7 +129,7 @@ void Gossip::Core::on_ack(Instant now, NodeId from, RequestId sequence, Outbox& 
     const Probe& probe = found->second;
     const bool direct = from == probe.target;
     const auto& helpers = probe.helpers;
-    if (!direct && std::find(helpers.begin(), helpers.end(), from) == helpers.end()) return;
+    if (!direct && !std::ranges::contains(helpers, from)) return;
     if (direct && probe.warm && now >= probe.sent) {
         const Duration sample = now - probe.sent;
         table_.measured(from, sample);
@@ -173,8 +173,7 @@ void Gossip::Core::on_nack(NodeId from, RequestId sequence) {
     const auto found = prober_.probes.find(sequence);
     if (found == prober_.probes.end()) return;
     Probe& probe = found->second;
-    const bool asked =
-        std::find(probe.helpers.begin(), probe.helpers.end(), from) != probe.helpers.end();
+    const bool asked = std::ranges::contains(probe.helpers, from);
     if (asked) probe.nacks.insert(from);
 }
 

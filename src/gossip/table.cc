@@ -35,7 +35,7 @@ std::vector<NodeId> PickList::pick(Rng& rng, std::size_t count,
     }
     for (std::size_t tries = 6 * count + 32; tries > 0 && picked.size() < count; --tries) {
         const NodeId id = records_->id_of(numbers_[static_cast<std::size_t>(rng.below(numbers_.size()))]);
-        if (std::find(picked.begin(), picked.end(), id) == picked.end() && fits(id)) {
+        if (!std::ranges::contains(picked, id) && fits(id)) {
             picked.push_back(id);
         }
     }

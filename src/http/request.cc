@@ -131,7 +131,7 @@ Result<Target> parse_target(std::string_view target) {
     if (!target.starts_with('/')) {
         return fail(Errc::invalid_argument, "the request target must be a path such as /v2/");
     }
-    if (target.find('#') != std::string_view::npos) {
+    if (target.contains('#')) {
         return fail(Errc::invalid_argument, "the request target must not hold a fragment (#)");
     }
     const std::size_t question = target.find('?');

@@ -96,7 +96,7 @@ void Node::take_keys() {
     if (!keys.second.empty()) uploads.push_back(hkdf_sha256(as_bytes(keys.second), "fastreg mesh 1", "uploads"));
     keys_taken_ = uploads.size();
     for (const Mac& older : upload_keys_) {
-        if (uploads.size() < kUploadKeysMax && std::ranges::find(uploads, older) == uploads.end()) {
+        if (uploads.size() < kUploadKeysMax && !std::ranges::contains(uploads, older)) {
             uploads.push_back(older);
         }
     }
@@ -108,7 +108,7 @@ void Node::take_keys() {
     if (!keys.second.empty()) second_link_key_ = wire::link_key(keys.second);
     log::info("mesh.keys", {{"first", wire::fingerprint_of(*link_key_)},
                             {"second", second_link_key_ ? wire::fingerprint_of(*second_link_key_) : "none"}});
-    if (keys.first.find('\n') != std::string::npos) {
+    if (keys.first.contains('\n')) {
         log::info("mesh.key_of_lines", {{"file", config_.cluster_key_file},
                                         {"note", "its lines are one key; a line --- would make two of them"}});
     }
@@ -178,7 +178,7 @@ void Node::reload() {
     store_->set_limits(store_options(*disk));
     core_->set_seeds(config_.join);
     for (const auto& seed : config_.join) {
-        if (std::find(before.join.begin(), before.join.end(), seed) == before.join.end()) core_->join(seed);
+        if (!std::ranges::contains(before.join, seed)) core_->join(seed);
     }
     not_reloaded_.clear();
     key_is_open_ = readable_by_all(config_.cluster_key_file);

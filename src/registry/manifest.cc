@@ -89,8 +89,7 @@ ApiResult<Descriptor> descriptor_of(const Json& json, const std::string& where) 
     if (!digest || digest->empty()) return invalid(where + ": the descriptor has no digest");
     auto parsed = Digest::parse(*digest);
     if (!parsed) {
-        return std::unexpected(
-            make_error(ErrorCode::digest_invalid, where + ": " + parsed.error().what));
+        return std::unexpected(make_error(ErrorCode::digest_invalid, where + ": " + parsed.error().what));
     }
     descriptor.digest = *parsed;
     const Json* size = find(json, "size");

@@ -67,9 +67,9 @@ bool is_registry_host(std::string_view component) {
     const std::size_t colon = component.find(':');
     const std::string_view host = component.substr(0, colon);
     const bool has_port = colon != std::string_view::npos;
-    if (!has_port && host != "localhost" && host.find('.') == std::string_view::npos) return false;
+    if (!has_port && host != "localhost" && !host.contains('.')) return false;
     if (host.empty() || !is_alnum(host.front()) || !is_alnum(host.back())) return false;
-    if (host.find("..") != std::string_view::npos) return false;
+    if (host.contains("..")) return false;
     if (!std::all_of(
             host.begin(), host.end(), [](char c) { return is_alnum(c) || c == '.' || c == '-'; })) {
         return false;
@@ -84,8 +84,8 @@ ApiResult<Name> parse_name(std::string_view path, std::string_view ns) {
     Name name;
     if (!ns.empty()) {
         if (ns.size() > kMaxRepositoryLength || (!is_registry_host(ns) && !is_component(ns))) {
-            return std::unexpected(make_error(
-                ErrorCode::name_invalid, "ns=" + quoted(ns) + " does not name a registry host"));
+            return std::unexpected(
+                make_error(ErrorCode::name_invalid, "ns=" + quoted(ns) + " does not name a registry host"));
         }
         name.ns = ns;
     }
@@ -95,10 +95,10 @@ ApiResult<Name> parse_name(std::string_view path, std::string_view ns) {
         path.remove_prefix(slash + 1);
     }
     if (!is_repository(path)) {
-        return std::unexpected(make_error(
-            ErrorCode::name_invalid,
-            quoted(path) + " is not a repository name: lower-case letters and digits, joined by "
-                           "'.', '_', '__', '-' or '/', at most 255 characters"));
+        return std::unexpected(make_error(ErrorCode::name_invalid,
+                                          quoted(path) +
+                                              " is not a repository name: lower-case letters and digits, joined by "
+                                              "'.', '_', '__', '-' or '/', at most 255 characters"));
     }
     name.repository = path;
     return name;
@@ -118,14 +118,13 @@ std::string as_written(const Name& name) {
 
 ApiResult<Reference> parse_reference(std::string_view text) {
     if (is_tag(text)) return Reference(std::string(text));
-    if (text.find(':') != std::string_view::npos) {
+    if (text.contains(':')) {
         auto digest = Digest::parse(text);
         if (digest) return Reference(*digest);
         return std::unexpected(make_error(ErrorCode::digest_invalid, digest.error().what));
     }
     return std::unexpected(make_error(
-        ErrorCode::tag_invalid,
-        quoted(text) + " is neither a tag ([a-zA-Z0-9_][a-zA-Z0-9._-]{0,127}) nor a digest"));
+        ErrorCode::tag_invalid, quoted(text) + " is neither a tag ([a-zA-Z0-9_][a-zA-Z0-9._-]{0,127}) nor a digest"));
 }
 
 std::string str(const Reference& reference) {

@@ -97,8 +97,7 @@ ApiResult<std::optional<Digest>> promised_digest(const Request& request,
         if (!digest) return std::unexpected(std::move(digest).error());
         if (promised && *promised != *digest) {
             return std::unexpected(
-                make_error(ErrorCode::digest_invalid,
-                           "?digest=" + digest->str() + " contradicts " + promised->str()));
+                make_error(ErrorCode::digest_invalid, "?digest=" + digest->str() + " contradicts " + promised->str()));
         }
         promised = *digest;
     }

@@ -34,7 +34,7 @@ Result<Site> Site::parse(std::string_view url) {
     while (rest.ends_with('/')) rest.remove_suffix(1);
     const std::string_view host = rest.substr(0, rest.find('/'));
     if (host.empty()) return wrong("it names no host");
-    if (host.find('@') != std::string_view::npos) return wrong("it holds a user or a password");
+    if (host.contains('@')) return wrong("it holds a user or a password");
     if (!std::ranges::all_of(host, is_host_character)) return wrong("its host holds a character that no host has");
     if (rest.find_first_of("?# \t") != std::string_view::npos) return wrong("it holds more than a path");
     Site site{(secure ? "https://" : "http://") + std::string(rest), registry_name(host)};

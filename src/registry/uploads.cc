@@ -172,8 +172,7 @@ ApiResult<void> Uploads::on_bytes(Instant now, const UploadId& id, std::uint64_t
     }
     if (session.writer_left) {
         if (count > *session.writer_left) {
-            return std::unexpected(
-                make_error(ErrorCode::size_invalid, "the body is longer than its Content-Range"));
+            return std::unexpected(make_error(ErrorCode::size_invalid, "the body is longer than its Content-Range"));
         }
         *session.writer_left -= count;
     }

@@ -70,7 +70,7 @@ struct Mesh {
         auto owners = table.of(shard);
         for (const auto& [node, view] : views) {
             for (const auto& owner : view) {
-                if (std::ranges::find(owners, owner) == owners.end()) owners.push_back(owner);
+                if (!std::ranges::contains(owners, owner)) owners.push_back(owner);
             }
         }
         return owners;

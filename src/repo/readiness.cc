@@ -21,7 +21,7 @@ void Readiness::begin(const Mesh& mesh, ShardId shard, const std::vector<NodeId>
     behind_.clear();
     stood_.clear();
     for (const auto& node : before) {
-        if (node != mesh.self && std::ranges::find(voices_, node) == voices_.end()) voices_.push_back(node);
+        if (node != mesh.self && !std::ranges::contains(voices_, node)) voices_.push_back(node);
     }
     look_again(mesh, shard);
 }
@@ -29,7 +29,7 @@ void Readiness::begin(const Mesh& mesh, ShardId shard, const std::vector<NodeId>
 void Readiness::look_again(const Mesh& mesh, ShardId shard) {
     std::erase_if(voices_, [&](const NodeId& node) { return mesh.table.find(node) == nullptr; });
     const auto add = [&](const NodeId& node) {
-        if (node != mesh.self && std::ranges::find(voices_, node) == voices_.end()) voices_.push_back(node);
+        if (node != mesh.self && !std::ranges::contains(voices_, node)) voices_.push_back(node);
     };
     const auto empty = std::ranges::count_if(heard_, [](const auto& heard) { return heard.second == Voice::none; });
     const auto limit = std::min(kVoicesAsked + static_cast<std::size_t>(empty), kVoicesMax) + 1;
@@ -59,7 +59,7 @@ const Voice* Readiness::said_by(const NodeId& node) const {
 }
 
 bool Readiness::lacks(const NodeId& node) const {
-    return !firm_ && said_by(node) == nullptr && std::ranges::find(voices_, node) != voices_.end();
+    return !firm_ && said_by(node) == nullptr && std::ranges::contains(voices_, node);
 }
 
 std::vector<NodeId> Readiness::to_ask(const Mesh& mesh) const {

@@ -283,7 +283,7 @@ std::vector<std::string> Replica::catalog(std::string_view after, std::size_t li
     auto marked = live_.upper_bound(kOwnMark + std::string(after));
     while (names.size() < limit) {
         // What a registry shows to a user name alone (node/mirror/mirrored_sites.h) is nobody else's to know.
-        while (plain != live_.end() && (is_marked(*plain) || plain->first.find('@') != std::string::npos)) ++plain;
+        while (plain != live_.end() && (is_marked(*plain) || plain->first.contains('@'))) ++plain;
         const bool own = marked != live_.end() && is_marked(*marked);
         if (!own && plain == live_.end()) break;
         if (!own || (plain != live_.end() && plain->first < marked->first.substr(1))) {

@@ -15,7 +15,7 @@ constexpr Duration kNewsSpreads = 2s;
 constexpr Duration kRetryWhileItSpreads = 100ms;
 
 bool contains(const std::vector<NodeId>& nodes, const NodeId& node) {
-    return std::ranges::find(nodes, node) != nodes.end();
+    return std::ranges::contains(nodes, node);
 }
 
 }  // namespace

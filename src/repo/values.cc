@@ -50,7 +50,7 @@ bool is_mirrored(std::string_view repository) {
     // As registry::is_registry_host() has it; a user name may stand behind it.
     const std::string_view host = repository.substr(0, std::min(slash, repository.find('@')));
     if (host == "localhost") return true;
-    return host.find('_') == std::string_view::npos && host.find_first_of(".:") != std::string_view::npos;
+    return !host.contains('_') && host.find_first_of(".:") != std::string_view::npos;
 }
 
 Bytes TagValue::encode() const {

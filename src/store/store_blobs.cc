@@ -110,7 +110,8 @@ void Store::Impl::in_pieces(std::size_t lane, std::function<Result<bool>()> piec
 void Store::Impl::hash(const Digest& digest, std::function<void(const Result<Hashed>&)> done) {
     const auto one = std::make_shared<Hashing>(Hashing{digest, nullptr, ChainBuilder(digest.alg)});
     in_pieces(
-        lane_of(digest), [shared = shared, one] { return one->read_on(*shared); },
+        lane_of(digest),
+        [shared = shared, one] { return one->read_on(*shared); },
         [one, done = std::move(done)](const Status& read) {
             if (!read) return done(std::unexpected<Error>(read.error()));
             const std::uint64_t size = one->hash.size();

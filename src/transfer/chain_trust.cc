@@ -205,7 +205,7 @@ ChainTrust::Objection ChainTrust::objection() const {
         const auto parts = parting(claim.links, claim.compared);
         if (!parts || parts->first < own_size_) continue;
         if (claim.authority) return Objection::authority;
-        const bool second = std::ranges::find(heard, *parts) != heard.end();
+        const bool second = std::ranges::contains(heard, *parts);
         strongest = std::max(strongest, second ? Objection::two_voices : Objection::one_voice);
         heard.push_back(*parts);
     }

@@ -146,7 +146,7 @@ void Download::on_offer(Instant now, const NodeId& from, const wire::Offer& mess
     neighbour->chain_retry = now;
     neighbour->chain_backoff = {};
     auto& offered = neighbour->offered;
-    if (offered.size() >= kOffersKept || std::ranges::find(offered, message.chunk) != offered.end()) return;
+    if (offered.size() >= kOffersKept || std::ranges::contains(offered, message.chunk)) return;
     offered.push_back(message.chunk);
 }
 

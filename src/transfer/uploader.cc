@@ -84,7 +84,7 @@ bool Uploader::serving(const Digest& digest) const {
 bool Uploader::crowded(Instant now, const NodeId& from) const {
     std::vector<NodeId> nodes{from};
     for (const Serve& serve : serves_) {
-        if (std::ranges::find(nodes, serve.to) == nodes.end() && !stands(now, serve.to)) nodes.push_back(serve.to);
+        if (!std::ranges::contains(nodes, serve.to) && !stands(now, serve.to)) nodes.push_back(serve.to);
         if (nodes.size() > 2) return true;
     }
     return false;

@@ -219,8 +219,7 @@ bool Greeting::answer(const wire::Frame& frame) {
 
 bool Greeting::serves() {
     const wire::Purpose purpose = handshake_.heard().purpose;
-    if (setup_.role == wire::Role::initiator ||
-        std::find(setup_.purposes.begin(), setup_.purposes.end(), purpose) != setup_.purposes.end()) {
+    if (setup_.role == wire::Role::initiator || std::ranges::contains(setup_.purposes, purpose)) {
         return true;
     }
     const std::string wanted(wire::name_of(purpose));

@@ -85,7 +85,7 @@ std::vector<Challenge> parse_challenges(const std::vector<std::string>& fields) 
 std::string token_url(const Challenge& challenge, std::string_view repository) {
     const std::string scope =
         challenge.scope.empty() ? "repository:" + std::string(repository) + ":pull" : challenge.scope;
-    std::string url = challenge.realm + (challenge.realm.find('?') == std::string::npos ? "?" : "&");
+    std::string url = challenge.realm + (!challenge.realm.contains('?') ? "?" : "&");
     if (!challenge.service.empty()) url += "service=" + http::percent_encode(challenge.service) + "&";
     return url + "scope=" + http::percent_encode(scope);
 }

@@ -207,7 +207,7 @@ class Client::TokenFetch final : private HttpReceiver {
         const bool rests = status_ == 429 || (status_ == 503 && headers_.has("Retry-After"));
         if (rests) return owner_.on_no_token(repository_, status_, headers_);
         // A refusal withdraws a tag that is known; a token server that is out of order must not.
-        const bool no_such_name = status_ == 404 && text_.find("\"errors\"") != std::string::npos;
+        const bool no_such_name = status_ == 404 && text_.contains("\"errors\"");
         const bool refused = status_ == 400 || status_ == 401 || status_ == 403 || no_such_name;
         const auto code = refused ? Errc::permission_denied : Errc::unavailable;
         owner_.on_token(repository_,

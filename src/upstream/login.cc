@@ -20,7 +20,7 @@ std::string_view place_of(std::string_view url) {
 /// Without the port. Nothing where somebody hides another host behind a '@'.
 std::string host_of(std::string_view place) {
     place.remove_prefix(std::min(place.find("://") + 3, place.size()));
-    if (place.find('@') != std::string_view::npos || place.starts_with('[')) return {};
+    if (place.contains('@') || place.starts_with('[')) return {};
     std::string host(place.substr(0, place.find(':')));
     std::ranges::transform(host, host.begin(),
                            [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; });
@@ -36,7 +36,7 @@ std::string basic(std::string_view user, std::string_view password) {
 bool is_of_same_owner(std::string_view site, std::string_view realm) {
     const std::string_view here = place_of(site);
     const std::string_view there = place_of(realm);
-    if (here.empty() || there.find('@') != std::string_view::npos) return false;
+    if (here.empty() || there.contains('@')) return false;
     if (here == there) return true;
     if (!there.starts_with("https://")) return false;
     const std::string mine = host_of(here);

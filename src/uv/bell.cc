@@ -49,7 +49,7 @@ Turn::~Turn() {
 void Turn::ring_soon(const std::shared_ptr<const Bell>& bell) {
     if (!in_turn) return bell->ring();
     auto& bells = owed();
-    if (std::find(bells.begin(), bells.end(), bell) == bells.end()) bells.push_back(bell);
+    if (!std::ranges::contains(bells, bell)) bells.push_back(bell);
 }
 
 void Turn::ring_owed() {

@@ -31,7 +31,7 @@ struct Resolve::Request {
             if (at->ai_family != AF_INET && at->ai_family != AF_INET6) continue;
             Endpoint endpoint = to_endpoint(at->ai_addr);
             endpoint.port = name.port;
-            if (std::find(found.begin(), found.end(), endpoint) != found.end()) continue;
+            if (std::ranges::contains(found, endpoint)) continue;
             if (found.size() == kAddressesMax) break;
             found.push_back(std::move(endpoint));
         }

@@ -72,7 +72,9 @@ class Reader {
     std::size_t at_ = 0;
 };
 
-std::unexpected<Error> malformed(std::string what) { return fail(Errc::protocol, "an RDMA message " + std::move(what)); }
+std::unexpected<Error> malformed(std::string what) {
+    return fail(Errc::protocol, "an RDMA message " + std::move(what));
+}
 
 /// Magic, version, flags and depth stand first in both Hello and Welcome.
 Result<std::pair<bool, std::uint16_t>> read_head(Reader& in) {

@@ -60,14 +60,14 @@ TEST_CASE("bytes that are no UTF-8 are escaped") {
                             "\xf4\x90\x80\x80", "\x80"}) {
         CAPTURE(to_hex(as_bytes(bad)));
         const auto json = log::format_line(Format::json, Level::info, kWhen, "e", {{"v", bad}});
-        CHECK(json.find("\\ufffd") != std::string::npos);
+        CHECK(json.contains("\\ufffd"));
         for (const char c : json) CHECK(static_cast<unsigned char>(c) < 0x80);
         const auto text = log::format_line(Format::text, Level::info, kWhen, "e", {{"v", bad}});
         for (const char c : text) CHECK(static_cast<unsigned char>(c) < 0x80);
     }
     const auto fine = log::format_line(Format::json, Level::info, kWhen, "e",
                                        {{"v", "\xe2\x82\xac\xf0\x9f\x98\x80"}});
-    CHECK(fine.find("\xe2\x82\xac\xf0\x9f\x98\x80") != std::string::npos);
+    CHECK(fine.contains("\xe2\x82\xac\xf0\x9f\x98\x80"));
 }
 
 TEST_CASE("levels are read and obeyed") {

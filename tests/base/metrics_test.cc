@@ -87,8 +87,8 @@ TEST_CASE("nothing is lost when several threads count at once") {
     }
     CHECK(counter.value() == 40'000);
     const std::string page = metrics.render();
-    CHECK(page.find("fastreg_h_seconds_count 40000\n") != std::string::npos);
-    CHECK(page.find("fastreg_h_seconds_sum 40000\n") != std::string::npos);
-    CHECK(page.find("_bucket{le=\"0.5\"} 0\n") != std::string::npos);
-    CHECK(page.find("_bucket{le=\"1\"} 40000\n") != std::string::npos);
+    CHECK(page.contains("fastreg_h_seconds_count 40000\n"));
+    CHECK(page.contains("fastreg_h_seconds_sum 40000\n"));
+    CHECK(page.contains("_bucket{le=\"0.5\"} 0\n"));
+    CHECK(page.contains("_bucket{le=\"1\"} 40000\n"));
 }

@@ -170,10 +170,10 @@ TEST_CASE("a process without descriptors is no disk that fails, and it is said w
         CHECK(describe(error).find(error.what + ": Too many open files") == 0);
         CHECK(describe(error).find(wanted) != std::string::npos);
         const auto outside = describe_outside(error);
-        CHECK(outside.find("file descriptors") != std::string::npos);
-        CHECK(outside.find(wanted) != std::string::npos);
-        CHECK(outside.find("disk") == std::string::npos);
-        CHECK(outside.find("/srv") == std::string::npos);
+        CHECK(outside.contains("file descriptors"));
+        CHECK(outside.contains(wanted));
+        CHECK(!outside.contains("disk"));
+        CHECK(!outside.contains("/srv"));
     }
 }
 
@@ -183,7 +183,7 @@ TEST_CASE("what goes to clients and to other nodes names no file of this machine
                             Errc::corrupt, Errc::too_large, Errc::internal, Errc::already_exists}) {
         const auto said = describe_outside({code, 28, "cannot write /srv/fastreg/blobs/x"});
         CAPTURE(said);
-        CHECK(said.find("/srv") == std::string::npos);
+        CHECK(!said.contains("/srv"));
     }
     CHECK(describe_outside({Errc::no_space, 28, "/srv/x"}) ==
           "this node cannot use its disk: No space left on device");

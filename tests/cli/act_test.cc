@@ -88,7 +88,7 @@ TEST_CASE("a node that starts anew while a command waits for it is no success") 
         CAPTURE(command);
         const Ran ran = run_cli({command, "--data-dir", fake.data_dir()});
         CHECK(ran.code() == 5);
-        CHECK(ran.err.find("started anew") != std::string::npos);
+        CHECK(ran.err.contains("started anew"));
     }
 }
 

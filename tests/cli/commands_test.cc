@@ -24,7 +24,7 @@ TEST_CASE("no node is exit code 3 for every command that needs one, with what to
         CHECK(ran.code() == 3);
         CHECK(ran.out.empty());
         CHECK(ran.err.find(empty.path() + "/admin.sock") != std::string::npos);
-        CHECK(ran.err.find("is it running?") != std::string::npos);
+        CHECK(ran.err.contains("is it running?"));
     }
     const Ran nobody = run_cli({"status", "--admin", "127.0.0.1:1"});
     CHECK(nobody.code() == 3);

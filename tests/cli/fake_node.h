@@ -58,9 +58,7 @@ struct Ran {
     std::string err;
 
     [[nodiscard]] int code() const { return static_cast<int>(exit); }
-    [[nodiscard]] bool says(std::string_view text) const {
-        return out.find(text) != std::string::npos || err.find(text) != std::string::npos;
-    }
+    [[nodiscard]] bool says(std::string_view text) const { return out.contains(text) || err.contains(text); }
 };
 [[nodiscard]] Ran run_cli(const std::vector<std::string>& words, int width = 100, bool terminal = false);
 

@@ -25,7 +25,7 @@ TEST_CASE("every command has a usage line, and is in the list of commands") {
         const std::string name(name_of(command));
         CAPTURE(name);
         const std::string text = command_help(command, 100);
-        CHECK(text.find("Usage:\n  fastreg ") != std::string::npos);
+        CHECK(text.contains("Usage:\n  fastreg "));
         CHECK(program_help().find("\n  " + name) != std::string::npos);
     }
 }
@@ -93,9 +93,9 @@ TEST_CASE("help goes to standard output and succeeds, a usage error does neither
     const Ran help = run_cli({"peers", "--help"});
     CHECK(help.code() == 0);
     CHECK(help.err.empty());
-    CHECK(help.out.find("--watch") != std::string::npos);
+    CHECK(help.out.contains("--watch"));
     const Ran wrong = run_cli({"peers", "--wach"});
     CHECK(wrong.code() == 2);
     CHECK(wrong.out.empty());
-    CHECK(wrong.err.find("did you mean '--watch'") != std::string::npos);
+    CHECK(wrong.err.contains("did you mean '--watch'"));
 }

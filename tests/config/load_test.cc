@@ -30,7 +30,7 @@ std::string refusal(std::string text) {
 }
 
 bool has(const std::string& text, std::string_view part) {
-    return text.find(part) != std::string::npos;
+    return text.contains(part);
 }
 
 }  // namespace

@@ -106,7 +106,7 @@ TEST_CASE("no owner answers: the error says who was asked") {
     REQUIRE(net.at(0).failed.size() == 1);
     const auto& why = net.at(0).failed.front().why;
     CHECK(why.code == Errc::unavailable);
-    CHECK(why.what.find("n1") != std::string::npos);
+    CHECK(why.what.contains("n1"));
 }
 
 TEST_CASE("near holders come first and at most fifty are named" * doctest::test_suite("long")) {

@@ -30,7 +30,7 @@ std::string run(ByteView input, std::size_t step) {
             continue;
         }
         if (const auto* head = std::get_if<HeadDone>(&got.event)) {
-            if (head->request.path.find('\0') != std::string::npos) std::abort();
+            if (head->request.path.contains('\0')) std::abort();
             said += 'h' + head->request.path;
         }
         if (std::holds_alternative<MessageDone>(got.event)) said += 'm';

@@ -28,7 +28,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     if (const Name* name = name_of(found)) {
         if (!is_repository(name->repository)) std::abort();
         const std::string location = upload_location(*name, "id");
-        if (location.find("..") != std::string::npos) std::abort();
+        if (location.contains("..")) std::abort();
     }
     if (const auto* rejected = std::get_if<Rejected>(&found)) {
         if (rejected->error.status < 400) std::abort();

@@ -176,9 +176,7 @@ class Mesh {
     }
     [[nodiscard]] bool warned(std::size_t n, std::string_view part) const {
         const auto& all = nodes[n].warnings;
-        return std::any_of(all.begin(), all.end(), [&](const std::string& text) {
-            return text.find(part) != std::string::npos;
-        });
+        return std::any_of(all.begin(), all.end(), [&](const std::string& text) { return text.contains(part); });
     }
 
   private:

@@ -35,8 +35,8 @@ TEST_CASE("a forbidden byte is not called a broken percent sequence") {
     for (const std::string target : {"/v2/a%00b", "/v2/?a%00=b", "/v2/?a=%00"}) {
         CAPTURE(target);
         const std::string why = parse_target(target).error().what;
-        CHECK(why.find("forbidden") != std::string::npos);
-        CHECK(why.find("broken") == std::string::npos);
+        CHECK(why.contains("forbidden"));
+        CHECK(!why.contains("broken"));
     }
     CHECK(parse_target("/v2/%0")
               .error()

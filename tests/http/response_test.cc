@@ -16,8 +16,8 @@ TEST_CASE("framing follows the body that is announced") {
     head.content_length.reset();
     CHECK(serialize(head, {}).find("Transfer-Encoding: chunked\r\n") != std::string::npos);
     const std::string old = serialize(head, {.minor = 0, .keep_alive = true});
-    CHECK(old.find("Transfer-Encoding") == std::string::npos);
-    CHECK(old.find("Connection: close\r\n") != std::string::npos);
+    CHECK(!old.contains("Transfer-Encoding"));
+    CHECK(old.contains("Connection: close\r\n"));
 }
 
 TEST_CASE("the connection field says what will happen") {
@@ -35,8 +35,8 @@ TEST_CASE("answers that never have a body have no framing either") {
         head.status = status;
         head.content_length = 7;
         const std::string text = serialize_whole(head, "1234567", false, {});
-        CHECK(text.find("Content-Length") == std::string::npos);
-        CHECK(text.find("Transfer-Encoding") == std::string::npos);
+        CHECK(!text.contains("Content-Length"));
+        CHECK(!text.contains("Transfer-Encoding"));
         CHECK(text.ends_with("\r\n\r\n"));
     }
 }
@@ -47,8 +47,8 @@ TEST_CASE("a value cannot become a line of its own") {
     head.content_length = 0;
     head.headers.add("Content-Type", "a/b\r\nSet-Cookie: x");
     const std::string text = serialize(head, {});
-    CHECK(text.find("\r\nSet-Cookie") == std::string::npos);
-    CHECK(text.find("Content-Type: a/b??Set-Cookie: x\r\n") != std::string::npos);
+    CHECK(!text.contains("\r\nSet-Cookie"));
+    CHECK(text.contains("Content-Type: a/b??Set-Cookie: x\r\n"));
 }
 
 TEST_CASE("chunk prefixes are hexadecimal") {

@@ -191,7 +191,7 @@ TEST_CASE("a new node keeps a question until its seeds have had time to answer, 
     CHECK(refusals.empty());
     seeded.pass(200ms);
     REQUIRE(refusals.size() == 2);
-    for (const std::string& why : refusals) CHECK(why.find("none of its seeds") != std::string::npos);
+    for (const std::string& why : refusals) CHECK(why.contains("none of its seeds"));
 }
 
 TEST_CASE("a node that has just sent chunks asks owners again that have not answered") {

@@ -242,7 +242,7 @@ TEST_CASE("two thousand connections come and go without a trace") {
     REQUIRE(world.until([&] { return world.a.engine->links() == 0 && world.b.engine->links() == 0; }));
     const std::size_t before = open_fds();
     const std::string resources = rdma_resources();
-    CHECK(resources.find(" mr ") != std::string::npos);
+    CHECK(resources.contains(" mr "));
     world.a.ups = 0;
     world.connect();
     CHECK(rdma_resources() != resources);  // one connection is seen, and so would be one that leaked

@@ -86,7 +86,7 @@ TEST_CASE("a device that fails when it is opened is left out, and chunks go over
     changed.sick = devices[other].name;
     RealWorld world;
     const Device& sick = world.a.the_verbs->devices()[other];
-    CHECK(sick.left_out.find("preparing the RDMA device " + sick.name) != std::string::npos);
+    CHECK(sick.left_out.contains("preparing the RDMA device " + sick.name));
     CHECK(world.a.counters.devices_failed == 1);
     CHECK(world.a.counters.devices_left_out == 0);
     world.b.file = std::make_shared<MemoryFile>(pattern(kBigChunk));

@@ -196,7 +196,7 @@ TEST_CASE("schema 1 is unsupported, and says what to do") {
     const ApiError error = bad(R"({"schemaVersion":1,"fsLayers":[]})",
                                "application/vnd.docker.distribution.manifest.v1+prettyjws");
     CHECK(error.code == ErrorCode::unsupported);
-    CHECK(error.message.find("skopeo") != std::string::npos);
+    CHECK(error.message.contains("skopeo"));
     CHECK(bad(R"({"schemaVersion":1,"fsLayers":[]})", "").code == ErrorCode::unsupported);
 }
 

@@ -118,7 +118,7 @@ TEST_CASE("when the owners are gone all are told") {
     node.questions.clear();
     for (int i = 0; i < 9; ++i) node.wait(Options{}.read_timeout / 2);
     REQUIRE(node.told.size() == 3);
-    for (const auto& [token, text] : node.told) CHECK(text.find("owners must answer") != std::string::npos);
+    for (const auto& [token, text] : node.told) CHECK(text.contains("owners must answer"));
     CHECK(node.core.stats().open_requests == 0);
 }
 

@@ -83,7 +83,7 @@ TEST_CASE("a second landing cannot spoil what the first has hashed already") {
     CHECK(of_liar == ChunkOutcome::stored);  // it was, though not by this one
     CHECK(holds(**partial, blob, 0));
     liar.reset();
-    for (const auto& file : rig.fs.files()) CHECK(file.find("aside-") == std::string::npos);
+    for (const auto& file : rig.fs.files()) CHECK(!file.contains("aside-"));
 }
 
 TEST_CASE("a second landing that is brought in by half takes its place from the first") {
@@ -125,7 +125,7 @@ TEST_CASE("the second landing wins when the first one stalls") {
                     [&](ChunkOutcome o) { of_slow = o; });
     CHECK(of_slow == ChunkOutcome::stored);
     CHECK(holds(**partial, blob, 0));
-    for (const auto& file : rig.fs.files()) CHECK(file.find("aside-") == std::string::npos);
+    for (const auto& file : rig.fs.files()) CHECK(!file.contains("aside-"));
 }
 
 TEST_CASE("a second landing that is given up in the middle leaves no file") {
@@ -140,7 +140,7 @@ TEST_CASE("a second landing that is given up in the middle leaves no file") {
         rig.store->land(landing, 0, make_block(blob.chunk(0).first(1000)), std::nullopt, [](ChunkOutcome) {});
     }
     second.reset();
-    for (const auto& file : rig.fs.files()) CHECK(file.find("aside-") == std::string::npos);
+    for (const auto& file : rig.fs.files()) CHECK(!file.contains("aside-"));
 }
 
 TEST_CASE("a verified chunk is never written again") {

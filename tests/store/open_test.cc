@@ -603,9 +603,9 @@ TEST_CASE("a start ends at a directory of blobs that this user may not list, and
         REQUIRE_FALSE(status);
         const auto said = describe(status.error());
         CAPTURE(said);
-        CHECK(said.find(shelf) != std::string::npos);
-        CHECK(said.find(code == EACCES ? "chown -R" : "LimitNOFILE=") != std::string::npos);
-        CHECK(said.find(code == EACCES ? "Permission denied" : "Too many open files") != std::string::npos);
+        CHECK(said.contains(shelf));
+        CHECK(said.contains(code == EACCES ? "chown -R" : "LimitNOFILE="));
+        CHECK(said.contains(code == EACCES ? "Permission denied" : "Too many open files"));
     }
     rig.fs.clear_faults();
     rig.open();

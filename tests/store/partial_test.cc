@@ -277,7 +277,7 @@ TEST_CASE("a resume that is refused for want of room loses nothing, and stays co
     CHECK(rig.store->totals().partial_bytes == blob.data.size());
     REQUIRE(dropped(blob.digest));
     CHECK(rig.store->totals().partial_bytes == 0);
-    for (const auto& file : rig.fs.files()) CHECK(file.find("/partial/") == std::string::npos);
+    for (const auto& file : rig.fs.files()) CHECK(!file.contains("/partial/"));
 }
 
 TEST_CASE("a chunk that lands while a part is revoked is told as not kept") {
@@ -381,7 +381,7 @@ TEST_CASE("a partial blob that nobody fills is closed, and goes in the end") {
     }
     CHECK(parked() == 0);
     CHECK(rig.store->totals().partial_bytes == 0);
-    for (const auto& file : rig.fs.files()) CHECK(file.find("/partial/") == std::string::npos);
+    for (const auto& file : rig.fs.files()) CHECK(!file.contains("/partial/"));
 }
 
 TEST_CASE("bytes that a peer may still change are checked as the file holds them") {

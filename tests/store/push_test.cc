@@ -167,7 +167,7 @@ TEST_CASE("pushing the same bytes twice keeps the first file") {
     for (const auto& line : rig.fs.take_trace()) CHECK_FALSE(line.starts_with("rename"));
     CHECK(rig.store->find(blob.digest)->pushed);
     CHECK(rig.store->totals().blob_bytes == 4000);
-    for (const auto& file : rig.fs.files()) CHECK(file.find("/partial/") == std::string::npos);
+    for (const auto& file : rig.fs.files()) CHECK(!file.contains("/partial/"));
 }
 
 TEST_CASE("pushing again heals a blob whose file is gone") {
@@ -222,7 +222,7 @@ TEST_CASE("many small uploads leave what min-free keeps") {
     }
     REQUIRE(refused);
     CHECK(refused->code == Errc::no_space);
-    CHECK(refused->what.find("min-free") != std::string::npos);
+    CHECK(refused->what.contains("min-free"));
     CHECK(stored >= 2);
     CHECK(no_space == 1);
     // A row and its page in the log of a database are not asked for.

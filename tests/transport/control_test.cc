@@ -155,12 +155,12 @@ TEST_CASE("what cannot be sent comes back with a reason a person can act on") {
         }
         const Failed f = failure_of({}, {"127.0.0.1", port});
         CHECK(f.failure == SendFailure::unreachable);
-        CHECK(f.why.find("refused") != std::string::npos);
+        CHECK(f.why.contains("refused"));
     }
     SUBCASE("a name that does not exist") {
         const Failed f = failure_of({}, {"no-such-host.invalid", 1});
         CHECK(f.failure == SendFailure::unreachable);
-        CHECK(f.why.find("no-such-host.invalid") != std::string::npos);
+        CHECK(f.why.contains("no-such-host.invalid"));
     }
     SUBCASE("somebody who never answers") {
         auto silent = uv::Listener::tcp(loop, {"127.0.0.1", 0}, {}, [](uv::Fd fd, const Endpoint&) {
@@ -169,19 +169,19 @@ TEST_CASE("what cannot be sent comes back with a reason a person can act on") {
         REQUIRE(silent);
         const Failed f = failure_of(test::node(9), silent->address());
         CHECK(f.failure == SendFailure::unreachable);
-        CHECK(f.why.find("handshake") != std::string::npos);
+        CHECK(f.why.contains("handshake"));
     }
     SUBCASE("another cluster") {
         const Member other(loop, 2, [](auto& o) { o.identity.cluster = "other"; });
         const Failed f = failure_of(other.id, other.address);
         CHECK(f.failure == SendFailure::foreign);
-        CHECK(f.why.find("cluster name") != std::string::npos);
+        CHECK(f.why.contains("cluster name"));
     }
     SUBCASE("another key") {
         const Member other(loop, 2, [](auto& o) { o.identity.key = wire::link_key("other key 1234567"); });
         const Failed f = failure_of(other.id, other.address);
         CHECK(f.failure == SendFailure::foreign);
-        CHECK(f.why.find("fastreg key show") != std::string::npos);
+        CHECK(f.why.contains("fastreg key show"));
     }
     SUBCASE("this node itself") {
         const Failed f = failure_of({}, a.address);
@@ -199,14 +199,14 @@ TEST_CASE("what cannot be sent comes back with a reason a person can act on") {
         REQUIRE(web);
         const Failed f = failure_of({}, web->address());
         CHECK(f.failure == SendFailure::refused);
-        CHECK(f.why.find("is an HTTP port") != std::string::npos);
-        CHECK(f.why.find("length") == std::string::npos);
+        CHECK(f.why.contains("is an HTTP port"));
+        CHECK(!f.why.contains("length"));
     }
     SUBCASE("another node than expected") {
         Member b(loop, 2);
         const Failed f = failure_of(test::node(3), b.address);
         CHECK(f.failure == SendFailure::refused);
-        CHECK(f.why.find("is now node") != std::string::npos);
+        CHECK(f.why.contains("is now node"));
         CHECK(b.frames.empty());
         REQUIRE(a.wrong_peers.size() == 1);
         CHECK(a.wrong_peers.front() == std::tuple(test::node(3), b.address, b.id));
@@ -476,7 +476,7 @@ TEST_CASE("inbound links are limited, and half-open ones cannot keep a member ou
     CHECK(two.greet(identity(3), Purpose::gossip));
     RawPeer three(loop, a.address);
     CHECK_FALSE(three.greet(identity(4), Purpose::gossip));
-    CHECK(three.why.find("too many links") != std::string::npos);
+    CHECK(three.why.contains("too many links"));
     for (auto& peer : flood) CHECK(peer->closed_by_peer());
 }
 

@@ -120,7 +120,7 @@ TEST_CASE("an answer to a greeting by another node, cluster, key or program make
     world.pump();
     CHECK(world.victim.ups == (why.empty() ? 1 : 0));
     CHECK(world.victim.downs == (why.empty() ? 0 : 1));
-    CHECK(world.victim.why.find(why) != std::string::npos);
+    CHECK(world.victim.why.contains(why));
     const Counters& counted = world.victim.counters;
     const bool lied = world.victim.why.starts_with("the peer broke the protocol");
     CHECK((lied ? counted.protocol_errors : counted.connects_failed) == (why.empty() ? 0 : 1));
@@ -384,7 +384,7 @@ TEST_CASE("an end that answers no request closes the link, and its slots wait fo
         world.say(wire::RdmaNack{5, 1, Why::busy, false, {}});
     }
     CHECK(world.asker.downs == 1);
-    CHECK(world.asker.why.find("broke the protocol") != std::string::npos);
+    CHECK(world.asker.why.contains("broke the protocol"));
     CHECK(world.asker.counters.protocol_errors == 1);
     CHECK_FALSE(world.asker.orderly);
     REQUIRE(world.asker.done.contains(5));

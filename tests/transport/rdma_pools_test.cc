@@ -136,7 +136,7 @@ TEST_CASE("over a device that is left out nobody connects, either way, and over 
     b.engine->connect(b.now, a.id, second_of_a);
     world.pump();
     CHECK(b.downs == 1);
-    CHECK(b.why.find("the RDMA device fake1 is left out: pinning memory") != std::string::npos);
+    CHECK(b.why.contains("the RDMA device fake1 is left out: pinning memory"));
     world.pass(3s);
     for (const RdmaNode* each : {&a, &b}) {
         CHECK(each->engine->links() == 0);

@@ -202,7 +202,7 @@ TEST_CASE("a cancelled request whose end never comes costs its slot half a minut
     CHECK(world.a.downs == 0);
     go_on(5);
     CHECK(world.a.downs == 1);
-    CHECK(world.a.why.find("a cancelled request") != std::string::npos);
+    CHECK(world.a.why.contains("a cancelled request"));
 }
 
 TEST_CASE("a cancel that crosses the DONE frees the slot once, and the link lives on") {
@@ -634,7 +634,7 @@ TEST_CASE("an end that is lost is asked for, and an end that comes twice closes 
         world.pump();
         CHECK(world.a.done[1] == FetchEnd::all_sent_to_sink);
         CHECK(world.a.downs == 1);
-        CHECK(world.a.why.find("broke the protocol") != std::string::npos);
+        CHECK(world.a.why.contains("broke the protocol"));
         world.pass(3s);
         CHECK(world.a.counters.slots_free == 16);
     }

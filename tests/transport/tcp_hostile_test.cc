@@ -11,13 +11,13 @@ TEST_CASE("a peer with another key, another cluster or for another port is refus
     stranger.key = wire::link_key("quite another key than yours");
     RawPeer wrong_key(node.loop, node.address);
     CHECK_FALSE(wrong_key.greet(stranger, wire::Purpose::data));
-    CHECK(wrong_key.why.find("fastreg key show") != std::string::npos);
+    CHECK(wrong_key.why.contains("fastreg key show"));
 
     stranger = identity(2);
     stranger.cluster = "other";
     RawPeer wrong_cluster(node.loop, node.address);
     CHECK_FALSE(wrong_cluster.greet(stranger, wire::Purpose::data));
-    CHECK(wrong_cluster.why.find("cluster") != std::string::npos);
+    CHECK(wrong_cluster.why.contains("cluster"));
 
     stranger = identity(2);
     stranger.key.reset();
@@ -26,7 +26,7 @@ TEST_CASE("a peer with another key, another cluster or for another port is refus
 
     RawPeer wrong_port(node.loop, node.address);
     CHECK_FALSE(wrong_port.greet(identity(2), wire::Purpose::gossip));
-    CHECK(wrong_port.why.find("this is the port for data: dial the port for gossip") != std::string::npos);
+    CHECK(wrong_port.why.contains("this is the port for data: dial the port for gossip"));
     RawPeer itself(node.loop, node.address);
     CHECK_FALSE(itself.greet(identity(1), wire::Purpose::data));
     idle(node.loop, 20ms);
@@ -175,7 +175,7 @@ TEST_CASE("over the limit of links and of requests the peer is told Busy") {
     REQUIRE(node.wait([&] { return node.events.ups == 1; }));
     RawPeer second(node.loop, node.address);
     CHECK_FALSE(second.greet(identity(3), wire::Purpose::data));
-    CHECK(second.why.find("too many links") != std::string::npos);
+    CHECK(second.why.contains("too many links"));
 
     for (RequestId i = 1; i <= 4; ++i) {
         first.send(wire::TransferMessage(wire::GetChunk{i, some_digest(), kBigBlob, 0, false}));

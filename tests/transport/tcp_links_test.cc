@@ -123,7 +123,7 @@ TEST_CASE("another node at a known address is not taken for the one that was the
         fetch_from(test::node(2), other.address, 1, std::make_shared<CollectingSink>()));
     REQUIRE(node.wait([&] { return node.events.downs == 1; }));
     CHECK(node.events.ended(1, FetchEnd::link_lost));
-    CHECK(node.events.why.find("is now node") != std::string::npos);
+    CHECK(node.events.why.contains("is now node"));
 }
 
 TEST_CASE("who answers a dial in the name of another node gets no proof") {

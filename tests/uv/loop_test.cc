@@ -236,7 +236,7 @@ TEST_CASE("names resolve to addresses with the port, bad ones to a sentence, a d
         CHECK(is_loopback(endpoint));
         CHECK(endpoint.port == 7946);
     }
-    CHECK(why.find("check the spelling") != std::string::npos);
+    CHECK(why.contains("check the spelling"));
     CHECK(dropped == 0);
 }
 

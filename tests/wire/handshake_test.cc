@@ -78,7 +78,7 @@ Outcome meeting(const Hello& a, std::optional<Mac> key_a, const Hello& b, std::o
 }
 
 bool contains(const std::string& text, std::string_view part) {
-    return text.find(part) != std::string::npos;
+    return text.contains(part);
 }
 
 Frame only(Result<Handshake::Frames> frames) {

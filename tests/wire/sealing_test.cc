@@ -85,7 +85,9 @@ void talk(End& a, End& b, const Meddler& meddle = {}, const Mac& of_a = binding(
 constexpr Terms kPrefer{std::nullopt, Seal::prefer};
 constexpr Terms kRequire{std::nullopt, Seal::require};
 
-bool says(const std::string& text, std::string_view part) { return text.find(part) != std::string::npos; }
+bool says(const std::string& text, std::string_view part) {
+    return text.contains(part);
+}
 
 }  // namespace
 

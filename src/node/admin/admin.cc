@@ -22,8 +22,8 @@ std::string methods_of(std::string_view path) {
     if (path == "/v1/verify" || path == "/v1/gc" || path == "/v1/pull") return "GET, HEAD, POST";
     constexpr std::array<std::string_view, 5> kWrites{"/v1/join", "/v1/drain", "/v1/bench", "/v1/pin", "/v1/unpin"};
     if (path == "/v1/leave") return "GET, HEAD, POST";
-    if (std::ranges::find(kWrites, path) != kWrites.end()) return "POST";
-    const bool reads = std::find(kReads.begin(), kReads.end(), path) != kReads.end();
+    if (std::ranges::contains(kWrites, path)) return "POST";
+    const bool reads = std::ranges::contains(kReads, path);
     return reads || path.starts_with("/v1/blobs/") ? "GET, HEAD" : "";
 }
 

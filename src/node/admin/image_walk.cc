@@ -48,7 +48,8 @@ void ImageWalk::start(Core& core, PinRef ref, Done done) {
 void ImageWalk::resolve() {
     if (const Digest* digest = registry::digest_of(ref_.reference)) return find_manifest(*digest);
     const std::string tag = std::get<std::string>(ref_.reference);
-    core_.read_rows(ref_.repository, repo::Query::one(repo::tag_key(tag)),
+    core_.read_rows(ref_.repository,
+                    repo::Query::one(repo::tag_key(tag)),
                     [self = shared_from_this(), tag](const Result<std::vector<repo::Row>>& rows, bool) {
                         if (!rows) return self->done_(std::unexpected<Error>(rows.error()));
                         if (rows->empty()) {
@@ -62,7 +63,8 @@ void ImageWalk::resolve() {
 }
 
 void ImageWalk::find_manifest(const Digest& digest) {
-    core_.read_rows(ref_.repository, repo::Query::one(repo::manifest_key(digest)),
+    core_.read_rows(ref_.repository,
+                    repo::Query::one(repo::manifest_key(digest)),
                     [self = shared_from_this(), digest](const Result<std::vector<repo::Row>>& rows, bool) {
                         if (!rows) return self->done_(std::unexpected<Error>(rows.error()));
                         if (rows->empty()) {

@@ -147,7 +147,8 @@ void Pins::end(Status status) {
     }
     failed_.clear();
     // While it is still the first, so that an order that it gives waits.
-    order.done(status ? Result<std::vector<ImageBlob>>(std::move(order.blobs)) : std::unexpected<Error>(status.error()));
+    order.done(status ? Result<std::vector<ImageBlob>>(std::move(order.blobs))
+                      : std::unexpected<Error>(status.error()));
     orders_.pop_front();
     if (!orders_.empty()) begin();
 }

@@ -130,7 +130,7 @@ void Admin::pull(const std::string& body, OnAdminAnswer answer) {
     }
     registry::Name name{subject->registry, subject->repository, {}};
     // As behind `docker pull`, where a node's own address stands in front of what the mesh has.
-    const bool has_port = name.registry.find(':') != std::string::npos;
+    const bool has_port = name.registry.contains(':');
     if (has_port && facts_.mirrored && !facts_.mirrored(name)) name.registry.clear();
     facts_.preheat->begin({name, subject->reference, *nodes, *platform},
                           [this, answer = std::move(answer)](const Result<std::uint64_t>& id) {

@@ -67,7 +67,8 @@ void Core::take_link_back_if_needless(const repo::Severed& severed, int tries) {
 }
 
 void Core::ask_for_manifest(const repo::Severed& severed, std::function<void(Result<bool> there)> then) {
-    read_rows(severed.repository, repo::Query::one(repo::manifest_key(severed.manifest)),
+    read_rows(severed.repository,
+              repo::Query::one(repo::manifest_key(severed.manifest)),
               [then = std::move(then)](const Result<std::vector<repo::Row>>& rows, bool) {
                   if (!rows) return then(std::unexpected<Error>(rows.error()));
                   then(!rows->empty());

@@ -91,14 +91,14 @@ std::string lines_of(const std::string& text, Wanted wanted) {
 
 /// Other addresses in the file are those of passwords and certificates.
 std::string endpoints_in(const std::string& yaml) {
-    return lines_of(yaml, [](std::string_view line) { return line.find("://") != std::string_view::npos; });
+    return lines_of(yaml, [](std::string_view line) { return line.contains("://"); });
 }
 
 std::string mirrors_in(const std::string& toml) {
     return lines_of(toml, [inside = false](std::string_view line) mutable {
         inside = inside || line.starts_with("mirrors");
         const bool wanted = inside;
-        if (line.find(']') != std::string_view::npos) inside = false;
+        if (line.contains(']')) inside = false;
         return wanted;
     });
 }
@@ -106,7 +106,7 @@ std::string mirrors_in(const std::string& toml) {
 /// Of the plugin that Kubernetes uses: another one has a config_path as well.
 std::string config_path_in(const std::string& toml) {
     const std::string line = lines_of(toml, [cri = false](std::string_view one) mutable {
-        if (one.starts_with('[')) cri = one.find(".cri") != std::string_view::npos;
+        if (one.starts_with('[')) cri = one.contains(".cri");
         return cri && one.starts_with("config_path");
     });
     const auto open = line.find_first_of("\"'");
@@ -231,7 +231,7 @@ std::vector<Finding> judge_clients(const ClientFiles& files, const Endpoint& htt
         judge_docker(files.docker, http), judge_containerd(files, http), judge_podman(files, http)};
     // Few machines have these: without their file nothing is said.
     for (const auto& [place, text] : files.k3s) {
-        const std::string client = place.find("rke2") == std::string::npos ? "k3s" : "RKE2";
+        const std::string client = !place.contains("rke2") ? "k3s" : "RKE2";
         const std::vector endpoints{endpoints_in(text)};
         all.push_back(judge_settings({client, place, "k3s-registries.yaml", endpoints, endpoints}, http));
     }

@@ -162,8 +162,8 @@ void Downloads::open_partial(const transfer::OpenPartial& action) {
                 download.size = size;
                 pass_or_refuse(digest, opened.error());
             } else {
-                parts_.transfer.on_opened(parts_.now(), digest, Status(std::unexpect, opened.error()), {},
-                                          parts_.transfer_out);
+                parts_.transfer.on_opened(
+                    parts_.now(), digest, Status(std::unexpect, opened.error()), {}, parts_.transfer_out);
             }
             parts_.drain();
         });

@@ -76,7 +76,7 @@ bool may_list(const HouseRules& rules, const Caller& caller) {
 bool is_for_pulls(const http::Request& request) {
     const auto scopes = request.query_values("scope");
     return !scopes.empty() && std::ranges::all_of(scopes, [](const std::string& scope) {
-        return scope.starts_with("repository:") && scope.ends_with(":pull") && scope.find(' ') == std::string::npos;
+        return scope.starts_with("repository:") && scope.ends_with(":pull") && !scope.contains(' ');
     });
 }
 
@@ -129,8 +129,8 @@ struct Doorkeeper::State : std::enable_shared_from_this<State> {
         const bool secret = token == nullptr || !is_of_nobody(token->text);
         if (secret && !client.sealed && !client.loopback && !rules->in_clear) {
             return answered(std::unexpected(r::make_error(r::ErrorCode::denied,
-                                                         "passwords and tokens are taken over TLS only: whoever is on "
-                                                         "the way reads them")));
+                                                          "passwords and tokens are taken over TLS only: whoever is on "
+                                                          "the way reads them")));
         }
         if (token != nullptr) return answered(judge_token(token->text));
         auto& password = std::get<access::Password>(*shown);
@@ -232,8 +232,8 @@ struct Doorkeeper::State : std::enable_shared_from_this<State> {
         const Instant* const known_until = known.find(key);
         const bool right = known_until != nullptr && now < *known_until;
         if (is_held_up(now, whence, password.user, right)) {
-            return answered(std::unexpected(late(r::ErrorCode::too_many_requests,
-                                                "too many wrong passwords from there; wait a minute", 60)));
+            return answered(std::unexpected(
+                late(r::ErrorCode::too_many_requests, "too many wrong passwords from there; wait a minute", 60)));
         }
         if (right) {
             let_in.put(visit_of(whence, password.user), *known_until);

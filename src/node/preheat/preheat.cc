@@ -69,7 +69,7 @@ std::string_view absence_of(const Member* member, bool long_silent) {
 Status check_platform(std::string_view wanted) {
     if (wanted.empty() || wanted == "all") return {};
     const auto slashes = std::ranges::count(wanted, '/');
-    const bool gap = wanted.starts_with('/') || wanted.ends_with('/') || wanted.find("//") != std::string_view::npos;
+    const bool gap = wanted.starts_with('/') || wanted.ends_with('/') || wanted.contains("//");
     const bool plain = wanted.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789._-/") == std::string_view::npos;
     if (plain && !gap && (slashes == 1 || slashes == 2)) return {};
     return fail(Errc::invalid_argument, "'" + std::string(wanted.substr(0, kWordMax)) +

@@ -63,7 +63,7 @@ std::vector<std::string> ManifestPush::tags() const {
 std::vector<std::string> ManifestPush::immutable_tags() const {
     const auto is_fixed = [this](const std::string& tag) {
         return std::ranges::any_of(options_.immutable_tags, [&](const std::string& pattern) {
-            const bool whole = pattern.find(':') != std::string::npos;
+            const bool whole = pattern.contains(':');
             return matches_glob(pattern, whole ? r::as_written(ask_.name) + ":" + tag : tag);
         });
     };
@@ -177,7 +177,7 @@ void ManifestPush::on_copied(const Copies& copies) {
     promised_ = std::min(promised_, copies.promised);
     if (!copies.enough()) {
         for (const auto& name : copies.missing) {
-            if (std::find(missing_.begin(), missing_.end(), name) == missing_.end()) missing_.push_back(name);
+            if (!std::ranges::contains(missing_, name)) missing_.push_back(name);
         }
         if (copies.missing.empty()) missing_.emplace_back("another member");
     }

@@ -191,23 +191,23 @@ LinkRelease::ReadManifest Service::reader() {
 
 void Service::delete_tags_of(const std::string& repository, const Digest& digest, std::string after,
                              std::function<void(Status)> done) {
-    core_.read_rows(
-        repository, repo::Query::prefix(std::string(repo::kTagPrefix), std::move(after), kRowsPage),
-        [this, repository, digest, done = std::move(done)](Result<std::vector<repo::Row>> page, bool more) {
-            if (!page) return done(std::unexpected<Error>(page.error()));
-            std::vector<repo::Change> changes;
-            for (const auto& tag : *page) {
-                const auto value = repo::TagValue::decode(tag.value);
-                if (value && value->manifest == digest) changes.push_back({tag.key, std::nullopt, tag.hlc});
-            }
-            const std::string last = page->empty() ? std::string() : page->back().key;
-            const auto go_on = [this, repository, digest, last, more, done](Status written) {
-                if (!written || !more || last.empty()) return done(std::move(written));
-                delete_tags_of(repository, digest, last, done);
-            };
-            if (changes.empty()) return go_on({});
-            core_.write_rows(repository, std::move(changes), go_on);
-        });
+    core_.read_rows(repository,
+                    repo::Query::prefix(std::string(repo::kTagPrefix), std::move(after), kRowsPage),
+                    [this, repository, digest, done = std::move(done)](Result<std::vector<repo::Row>> page, bool more) {
+                        if (!page) return done(std::unexpected<Error>(page.error()));
+                        std::vector<repo::Change> changes;
+                        for (const auto& tag : *page) {
+                            const auto value = repo::TagValue::decode(tag.value);
+                            if (value && value->manifest == digest) changes.push_back({tag.key, std::nullopt, tag.hlc});
+                        }
+                        const std::string last = page->empty() ? std::string() : page->back().key;
+                        const auto go_on = [this, repository, digest, last, more, done](Status written) {
+                            if (!written || !more || last.empty()) return done(std::move(written));
+                            delete_tags_of(repository, digest, last, done);
+                        };
+                        if (changes.empty()) return go_on({});
+                        core_.write_rows(repository, std::move(changes), go_on);
+                    });
 }
 
 }  // namespace fastreg::node

@@ -88,9 +88,11 @@ void Service::resolve(const Name& name, Sight sight, Core::Wait wait, std::funct
     // A deleted row says so, too: who deleted the last image of a name does not want a stranger's in its place.
     repo::Query any = repo::Query::prefix({}, {}, 1);
     any.deleted = true;
-    core_.read_rows(name.repository, any, wait,
-                    [this, ours = name.repository, theirs = std::move(*theirs),
-                     then = std::move(then)](Result<std::vector<repo::Row>> rows, bool) {
+    core_.read_rows(name.repository,
+                    any,
+                    wait,
+                    [this, ours = name.repository, theirs = std::move(*theirs), then = std::move(then)](
+                        Result<std::vector<repo::Row>> rows, bool) {
                         if (!rows) return then(std::unexpected<Error>(rows.error()));
                         if (mirror_ == nullptr && rows->empty()) return then(fail(Errc::unavailable, kStops));
                         then(rows->empty() ? Resolved{theirs, true} : Resolved{ours, false});

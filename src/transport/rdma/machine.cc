@@ -64,7 +64,7 @@ std::vector<std::string> missing_modules(const std::string& root) {
     for (const std::string_view module : kModules) {
         const std::string name(module);
         // What is built into the kernel is not in the list of modules.
-        if (loaded.find("\n" + name + "\n") != std::string::npos) continue;
+        if (loaded.contains("\n" + name + "\n")) continue;
         if (!fs::exists(root + "/sys/module/" + name, ignored)) missing.push_back(name);
     }
     return missing;
@@ -147,7 +147,7 @@ std::uint64_t free_memory(const std::string& root) {
     for (std::string line; std::getline(groups, line);) {
         const bool second = line.starts_with("0::");
         const auto slash = line.find('/');
-        if (slash == std::string::npos || (!second && line.find(":memory:") == std::string::npos)) continue;
+        if (slash == std::string::npos || (!second && !line.contains(":memory:"))) continue;
         const std::string top = root + "/sys/fs/cgroup" + (second ? "" : "/memory");
         const char* const limit = second ? "/memory.max" : "/memory.limit_in_bytes";
         const char* const usage = second ? "/memory.current" : "/memory.usage_in_bytes";
@@ -225,7 +225,7 @@ bool may_exceed_memlock(std::string_view status, std::string_view uid_map) {
 }
 
 std::uint32_t interface_mtu(const std::string& interface, const std::string& root) {
-    if (interface.empty() || interface.find('/') != std::string::npos) return 0;
+    if (interface.empty() || interface.contains('/')) return 0;
     const std::string text = text_of(root + "/sys/class/net/" + interface + "/mtu");
     std::uint32_t mtu = 0;
     std::from_chars(text.data(), text.data() + text.size(), mtu);

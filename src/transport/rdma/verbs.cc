@@ -39,7 +39,7 @@ std::string host_to_advertise(const std::vector<Device>& devices, const std::str
     const std::string wanted = as_numbers(configured);
     for (DeviceIndex i = 0; i < devices.size(); ++i) {
         const auto& has = devices[i].addresses;
-        if (std::ranges::find(has, wanted) == has.end()) continue;
+        if (!std::ranges::contains(has, wanted)) continue;
         leads_to = i;  // a bond takes its address along from one adapter to the next
         break;
     }
@@ -48,7 +48,7 @@ std::string host_to_advertise(const std::vector<Device>& devices, const std::str
         if (!configured.empty() && (!leads_to || *leads_to == i)) return configured;
         if (!configured.empty()) continue;
         for (const std::string& has : devices[i].addresses) {
-            if (!any_of_four || has.find(':') == std::string::npos) return has;
+            if (!any_of_four || !has.contains(':')) return has;
         }
     }
     return {};

@@ -348,6 +348,6 @@ TEST_CASE("a limit of blobs is a whole number, or it is refused in words") {
         CAPTURE(bad);
         const AdminAnswer answer = page.get("/v1/blobs", {{"limit", bad}});
         CHECK(answer.status == 400);
-        CHECK(answer.body.find("from 1 to 1000") != std::string::npos);
+        CHECK(answer.body.contains("from 1 to 1000"));
     }
 }

@@ -24,7 +24,7 @@ using transport::rdma::LockedMemory;
 using transport::rdma::SelfTested;
 
 bool has(const std::string& text, std::string_view part) {
-    return text.find(part) != std::string::npos;
+    return text.contains(part);
 }
 
 const Finding& about(const std::vector<Finding>& all, std::string_view what) {

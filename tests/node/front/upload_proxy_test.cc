@@ -44,7 +44,7 @@ TEST_CASE("a request that was passed on ends when membership takes the other nod
     const auto began = std::chrono::steady_clock::now();
     const auto answer = client.ask(kPut);
     CHECK(answer.status == 503);
-    CHECK(answer.body.find("does not answer the members of the mesh any more") != std::string::npos);
+    CHECK(answer.body.contains("does not answer the members of the mesh any more"));
     CHECK(asked == 2);  // the first time it was there
     CHECK(std::chrono::steady_clock::now() - began < std::chrono::seconds(4));
 }
@@ -132,5 +132,5 @@ TEST_CASE("a client that sends slowly is waited for, an owner that says nothing 
     REQUIRE(client.send("bc"));
     const auto answer = client.answer();
     CHECK(answer.status == 503);
-    CHECK(answer.body.find("did not answer in time") != std::string::npos);
+    CHECK(answer.body.contains("did not answer in time"));
 }

@@ -151,7 +151,7 @@ class HttpClient {
     // A large body, without looking at each byte.
     std::string read_body(std::size_t size, int ms = 5000) {
         std::string all = std::exchange(left_, {});
-        while (all.find("\r\n\r\n") == std::string::npos) {
+        while (!all.contains("\r\n\r\n")) {
             const auto more = read(ms);
             if (!more || more->empty()) return all;
             all += *more;

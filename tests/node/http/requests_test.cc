@@ -70,7 +70,7 @@ TEST_CASE("what is not HTTP gets one clear answer") {
     REQUIRE(tls.send(std::string_view("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", 11)));
     const auto answer = tls.answer();
     CHECK(answer.status == 400);
-    CHECK(answer.body.find("this port speaks plain HTTP") != std::string::npos);
+    CHECK(answer.body.contains("this port speaks plain HTTP"));
     CHECK(tls.at_end());
     HttpClient smuggler(served.port());
     CHECK(smuggler

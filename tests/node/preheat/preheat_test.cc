@@ -304,8 +304,8 @@ TEST_CASE("a registry that fails a layer is named by the pull, and by why") {
                                     node.why(node.blob.str(), "registry_failed"),
                                     node.why("team/app@" + node.image.str(), "registry_failed")}) {
         CAPTURE(told);
-        CHECK(told.find("registry.example") != std::string::npos);
-        CHECK(told.find(error) != std::string::npos);
+        CHECK(told.contains("registry.example"));
+        CHECK(told.contains(error));
         CHECK(told.find(error) == told.rfind(error));
     }
 }

@@ -75,8 +75,8 @@ TEST_CASE("an upload whose node is gone is unknown to the others, and the client
         const auto* answer = std::get_if<registry::Answer>(&what);
         REQUIRE(answer != nullptr);
         CHECK(answer->head.status == 404);
-        CHECK(answer->body.find("BLOB_UPLOAD_UNKNOWN") != std::string::npos);
-        CHECK(answer->body.find("start again") != std::string::npos);
+        CHECK(answer->body.contains("BLOB_UPLOAD_UNKNOWN"));
+        CHECK(answer->body.contains("start again"));
     };
     is_unknown();  // never met
     wire::Join join;

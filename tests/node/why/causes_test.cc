@@ -31,7 +31,7 @@ const Cause& cause_of(const std::vector<Cause>& causes, std::string_view code) {
 bool tells(const Cause& cause, std::string_view part) {
     CAPTURE(cause.text);
     CAPTURE(part);
-    const bool found = cause.text.find(part) != std::string::npos;
+    const bool found = cause.text.contains(part);
     CHECK(found);
     return found;
 }
@@ -469,8 +469,8 @@ TEST_CASE("why: an owner is away for as long as it is, not since the machine sta
     REQUIRE(facts.size() == 1);
     const std::string owners = listed(std::get<std::vector<std::string>>(facts.front().second));
     CAPTURE(owners);
-    CHECK(owners.find("peer2 (dead for ") != std::string::npos);
-    CHECK(owners.find(" s)") != std::string::npos);
+    CHECK(owners.contains("peer2 (dead for "));
+    CHECK(owners.contains(" s)"));
 }
 
 TEST_CASE("why: all members that are away are counted, though few are named") {

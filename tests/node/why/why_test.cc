@@ -98,8 +98,8 @@ TEST_CASE("a copy that no repository has any more is not said to stay") {
     why_blob({}, blob, causes);
     const auto home = std::ranges::find(causes.all(), "home_here", &Cause::code);
     REQUIRE(home != causes.all().end());
-    CHECK(home->text.find("goes as garbage") != std::string::npos);
-    CHECK(home->text.find("stays") == std::string::npos);
+    CHECK(home->text.contains("goes as garbage"));
+    CHECK(!home->text.contains("stays"));
 }
 
 TEST_CASE("a blob that is here: where it came from, and what keeps it") {
@@ -170,8 +170,8 @@ TEST_CASE("of what is mirrored, and nobody has, a pull is advised and no push") 
     Codes codes;
     for (const Cause& cause : causes.all()) {
         CAPTURE(cause.act);
-        CHECK(cause.act.find("its registry") != std::string::npos);
-        CHECK(cause.act.find("ush") == std::string::npos);
+        CHECK(cause.act.contains("its registry"));
+        CHECK(!cause.act.contains("ush"));
         codes.emplace_back(cause.code);
     }
     CHECK(codes == Codes{"repository_unknown", "tag_unknown", "tag_deleted", "not_linked", "nobody_holds_it"});
