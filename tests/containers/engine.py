@@ -12,6 +12,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import tarfile
 import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -21,6 +22,7 @@ from harness import FASTREG, PATIENCE, Failure, Skip, check, equal, until  # noq
 # Made by debootstrap, in half a minute to two; the real one comes from a registry that tests do not ask.
 BASE = os.environ.get("FASTREG_BASE_IMAGE", "/var/cache/fastreg/bookworm-slim.tar")
 BASE_DAYS = 14
+AUTHORITIES = "/usr/local/share/ca-certificates"  # those that this machine trusts beside Debian's
 DEVICES = "/dev/infiniband"
 IPC_LOCK = 1 << 14
 HAD_DEVICES = os.path.isdir(DEVICES) and bool(os.listdir(DEVICES))  # a folder alone is none
@@ -68,6 +70,8 @@ def base_tar():
                     if line.startswith(("Acquire::http", "Acquire::Check", "Acquire::Retries"))]
         with open(f"{work}/etc/apt/apt.conf.d/90host", "w") as f:
             f.write("\n".join(settings) + "\n")
+        if os.path.isdir(AUTHORITIES):
+            shutil.copytree(AUTHORITIES, work + AUTHORITIES, dirs_exist_ok=True)
         run("tar", "-C", work, "--exclude=./var/cache/apt/*", "--exclude=./var/lib/apt/lists/*", "--exclude=./dev/*",
             "-cf", f"{work}.tar", ".", timeout=240)
         os.rename(f"{work}.tar", BASE)
@@ -142,10 +146,21 @@ class Engine:
         """Runs a program of this machine on the engine's network."""
         return run("nsenter", "--net", "--target", self.pid(), *words, **more)
 
+    def import_micromamba(self, dockerfile):
+        """This machine's, as the image that a Dockerfile copies it from: tests ask no registry."""
+        program = shutil.which("micromamba")
+        check(program, "to build the images from source, micromamba must be in the PATH")
+        with open(f"{ROOT}/{dockerfile}") as f:
+            image, path = re.search(r"^COPY --from=(\S+/micromamba:\S+) /(\S+)", f.read(), re.M).groups()
+        with tarfile.open(f"{self.root}/micromamba.tar", "w", dereference=True) as tar:
+            tar.add(program, path)
+        self.docker("import", f"{self.root}/micromamba.tar", image)
+
     def build(self, dockerfile, tag):
         """As it is written, from source, with FR_FULL; else around the program that tools/build made."""
         step(f"{dockerfile} is built")
         if os.environ.get("FR_FULL"):
+            self.import_micromamba(dockerfile)
             self.docker("build", "--network", "host", "--tag", tag, "--file", f"{ROOT}/{dockerfile}", ROOT,
                         timeout=2400)
             return
