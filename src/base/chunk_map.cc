@@ -73,7 +73,7 @@ ChunkIndex ChunkMap::last_common(const ChunkMap& other, ChunkIndex end) const {
     for (std::size_t w = std::min({words_.size(), other.words_.size(), std::size_t{end} / 64 + 1}); w-- > 0;) {
         std::uint64_t common = words_[w] & other.words_[w];
         if (w == end / 64) common &= (1ULL << (end % 64)) - 1;
-        if (common != 0) return static_cast<ChunkIndex>(w * 64 + std::bit_width(common) - 1);
+        if (common != 0) return static_cast<ChunkIndex>(w * 64) + static_cast<ChunkIndex>(std::bit_width(common) - 1);
     }
     return count_;
 }
