@@ -90,7 +90,9 @@ foreach name, header : {
   endif
 endforeach
 msgpack = declare_dependency(compile_args: '-DMSGPACK_NO_BOOST', dependencies: header_only['msgpack-cxx'])
-doctest = header_only['doctest']
+# clang 22 warns that Debian's doctest includes <ciso646>, and of the __COUNTER__ in its macros.
+doctest_args = cpp.get_id() == 'clang' ? ['-Wno-#warnings', '-Wno-c2y-extensions'] : []
+doctest = declare_dependency(compile_args: doctest_args, dependencies: header_only['doctest'])
 
 inc = include_directories('src')
 

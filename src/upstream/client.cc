@@ -222,6 +222,9 @@ class Client::TokenFetch final : private HttpReceiver {
     std::string text_;
 };
 
+Client::Known::Known() = default;
+Client::Known::~Known() = default;
+
 Client::Client(uv::Loop& loop, std::string url, Duration patience, Login login, const std::string& ca_file)
     : loop_(loop),
       url_(std::move(url)),

@@ -47,6 +47,9 @@ class Client {
     class Request;
     class TokenFetch;
     struct Known {
+        Known();  // both where TokenFetch is complete
+        ~Known();
+
         std::string token;
         Instant until;
         std::unique_ptr<TokenFetch> fetch;  // one for all that wait
