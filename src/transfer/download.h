@@ -102,8 +102,9 @@ class Download {
     [[nodiscard]] const Digest& digest() const { return digest_; }
     [[nodiscard]] std::optional<std::uint64_t> size() const { return size_; }
     [[nodiscard]] std::uint64_t chunk_size() const { return grid_.chunk_size(); }
-    /// It may be given to others.
+    /// And keeps it.
     [[nodiscard]] bool has(ChunkIndex chunk) const { return opened_ && window_ == 0 && have_.has(chunk); }
+    [[nodiscard]] bool may_give(ChunkIndex chunk) const { return has(chunk) || left_on_disk_.has(chunk); }
     [[nodiscard]] bool readable(ChunkIndex chunk) const { return opened_ && have_.has(chunk); }
     [[nodiscard]] bool over() const { return over_; }
     /// Nothing to ask for until something happens; the facade's note to itself.
@@ -127,6 +128,8 @@ class Download {
     [[nodiscard]] bool first_hand() const { return trust_.own_size() > 0 || upstream_chunks_ > 0; }
     [[nodiscard]] ByteView links() const { return trust_.links(); }
     [[nodiscard]] ByteView links_of_chunks() const { return limbo_.set_count() != 0 ? limbo_links_ : links(); }
+    /// See succession.h.
+    [[nodiscard]] bool successor_waits(Instant now) const;
     [[nodiscard]] BlobStatus status() const;
     [[nodiscard]] DownloadView explain(Instant now) const;
     [[nodiscard]] std::vector<PeerSaid> said() const;
@@ -365,6 +368,7 @@ class Download {
     [[nodiscard]] bool spares_source(Instant now) const;
     [[nodiscard]] bool is_left_to_relays(Instant now, ChunkIndex chunk, ChunkIndex head) const;
     bool ask_passing(Instant now, const std::vector<Choice>& peers, Outbox& out);
+    void end_giving_behind(ChunkIndex stored, Outbox& out);
     void let_go(Outbox& out);
     [[nodiscard]] bool in_window(ChunkIndex chunk) const;
     void doubt_passed();
@@ -405,6 +409,7 @@ class Download {
     std::set<ChunkIndex> held_; // of have_: in memory, until let go
     ChunkMap passed_;           // verified, and let go since
     ChunkMap limbo_passed_;     // of limbo_: the same
+    ChunkMap left_on_disk_;     // of a fetcher: it gives those until its successor is further
     bool waiting_for_room_ = false;  // NoRoom was said
 
     // While a neighbour is in another zone.

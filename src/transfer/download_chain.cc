@@ -246,6 +246,7 @@ void Download::chain_dropped(Instant now, Outbox& out) {
         limbo_.set(i);
     }
     if (window_ > 0) doubt_passed();
+    left_on_disk_ = ChunkMap();
     std::erase_if(fresh_, [&](ChunkIndex i) { return limbo_.has(i); });
     absolve_suspects(Absolve::of_this_chain);
     send_map_to_all(out);  // withdraws what is in doubt
@@ -273,6 +274,7 @@ void Download::on_unlike(std::vector<ChunkIndex> chunks, Outbox& out) {
         held_.erase(i);
         if (requests_.live_copies(i) == 0) picker_.reopen(i);
     }
+    left_on_disk_ = ChunkMap();
     std::erase_if(fresh_, [&](ChunkIndex i) { return !have_.has(i); });
     send_map_to_all(out);
     out.push_back(Unverify{digest_, std::move(chunks)});

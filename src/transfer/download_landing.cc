@@ -216,6 +216,7 @@ void Download::on_stored(Instant now, const NodeId& from, ChunkIndex chunk, Outb
         held_.insert(chunk);
         passed_.clear(chunk);
         limbo_passed_.clear(chunk);
+        end_giving_behind(chunk, out);
     } else {
         fresh_since_ = std::min(fresh_since_, now);
         fresh_.push_back(chunk);

@@ -19,9 +19,10 @@ void Download::send_map(const NodeId& node, Outbox& out) const {
     map.digest = digest_;
     map.size = *size_;
     map.complete = whole();
-    map.first_hand = first_hand();
+    map.first_hand = first_hand() && window_ == 0;
     map.offering = context_.offering.contains(digest_);
-    map.chunks = opened_ && window_ == 0 ? have_ : ChunkMap(grid_.count());
+    const ChunkMap& given = window_ == 0 ? have_ : left_on_disk_;
+    map.chunks = opened_ && given.count() != 0 ? given : ChunkMap(grid_.count());
     context_.send(out, node, std::move(map));
 }
 

@@ -1,5 +1,6 @@
 // A blob that is not kept, since there is no room for it: its chunks come in order, a window ahead of each reader,
-// and go when no reader needs them any more. Peers are told of none of them.
+// and go when no reader needs them any more. Peers are told of none of them; but a fetcher whose disk
+// has filled up goes on giving what is there, since it may have the only copies.
 #include <algorithm>
 
 #include "transfer/download.h"
@@ -12,6 +13,11 @@ void Download::pass(Instant now, const ChunkMap& begun, ChunkIndex window, Outbo
     FR_ASSERT(window > 0);
     while (!requests_.all().empty()) cancel_request(requests_.all().front(), out);
     const bool told = opened_ && have_.set_count() != 0;
+    const bool gives_on = told && first_hand() && !have_.has_beyond(begun);
+    if (gives_on) {
+        flush_haves(out);  // with the links of its last chunks
+        left_on_disk_ = have_;
+    }
     opened_ = true;
     window_ = window;
     waiting_for_room_ = false;
@@ -28,7 +34,7 @@ void Download::pass(Instant now, const ChunkMap& begun, ChunkIndex window, Outbo
             picker_.reopen(i);
         }
     }
-    if (told) send_map_to_all(out);  // nothing can be had from here now
+    if (told) send_map_to_all(out);  // nothing more comes from here
     for (auto& [node, neighbour] : swarm_.all()) {
         if (neighbour.offering) decline_offers(node, neighbour, out);
     }
@@ -45,7 +51,7 @@ void Download::keep(Instant now, const ChunkMap& have, Outbox& out) {
     window_ = 0;
     resumed_ = true;
     held_.clear();
-    passed_ = limbo_passed_ = ChunkMap();
+    passed_ = limbo_passed_ = left_on_disk_ = ChunkMap();
     for (ChunkIndex i = 0; i < grid_.count(); ++i) {
         if (have.has(i)) {
             have_.set(i);
@@ -112,6 +118,13 @@ bool Download::ask_passing(Instant now, const std::vector<Choice>& peers, Outbox
         }
     }
     return false;
+}
+
+/// A registry sends in order: whoever has fetched that chunk has all that is on this disk.
+void Download::end_giving_behind(ChunkIndex stored, Outbox& out) {
+    if (left_on_disk_.set_count() == 0 || left_on_disk_.first_set(stored) < grid_.count()) return;
+    left_on_disk_ = ChunkMap();
+    send_map_to_all(out);
 }
 
 /// What no window covers: chunks in memory, and requests for such.

@@ -3,6 +3,7 @@
 
 #include "transfer/download.h"
 #include "transfer/download_times.h"
+#include "transfer/succession.h"
 
 namespace fastreg::transfer {
 namespace {
@@ -239,6 +240,14 @@ bool Download::has_source_of(Instant now, ChunkPicker::Range range) const {
         if (peer != nullptr && (peer->on_probation_after(since_) || peer->quarantined(now))) return false;
         return entry.second.answered && !only_words(entry.first, entry.second);
     });
+}
+
+bool Download::successor_waits(Instant now) const {
+    Succession succession{.without_chunk = now - stored_at_, .chunk_takes = pacing_.tau()};
+    for (ChunkIndex i = have_.first_missing(); trust_.usable(i) && (have_.has(i) || is_near(now, i)); ++i) {
+        if (++succession.in_vain == Succession::kWorthWaiting) break;
+    }
+    return succession.waits();
 }
 
 std::vector<NodeId> Download::others_with(ChunkIndex chunk, const NodeId& asker) {

@@ -320,6 +320,11 @@ std::uint64_t Transfer::verified_run(const Digest& digest, std::uint64_t offset)
     return download == nullptr ? offset : download->verified_run(offset);
 }
 
+bool Transfer::successor_waits(Instant now, const Digest& digest) const {
+    const Download* download = impl_->find(digest);
+    return download != nullptr && download->successor_waits(now);
+}
+
 bool Transfer::readable(const Digest& digest, ChunkIndex chunk) const {
     const Download* download = impl_->find(digest);
     return download != nullptr && download->readable(chunk);

@@ -122,8 +122,9 @@ class Transfer {
     void on_opened(Instant now, const Digest& digest, const Status& status, ChunkMap have, Outbox& out);
     /// Instead of on_opened() with an error, in answer to NoRoom, or at any later time: the blob is not kept. Chunks
     /// come in order, at most `window` ahead of each reader; LetGo says when one is needed no more; nobody is told
-    /// of them. `begun` are chunks that readers find all the same. The last chunk of a reader's part is streamable
-    /// when all links from its first chunk to the end hold. It never completes: cancel() it when its readers are gone.
+    /// of them. `begun` are chunks that readers find all the same, and that a fetcher goes on to serve for a while. The
+    /// last chunk of a reader's part is streamable when all links from its first chunk to the end hold. It never
+    /// completes: cancel() it when its readers are gone.
     void pass(Instant now, const Digest& digest, const ChunkMap& begun, ChunkIndex window, Outbox& out);
     /// There is room after all: from here on it is a download like any other, with `have` verified chunks.
     void keep(Instant now, const Digest& digest, const ChunkMap& have, Outbox& out);
@@ -198,6 +199,8 @@ class Transfer {
     [[nodiscard]] std::uint64_t progress(const Digest& digest) const;
     /// The end of the streamable run that starts at `offset`; `offset` itself when there is none.
     [[nodiscard]] std::uint64_t verified_run(const Digest& digest, std::uint64_t offset) const;
+    /// Its fetcher has stopped: if this node goes on in its place, it had better not begin yet (succession.h).
+    [[nodiscard]] bool successor_waits(Instant now, const Digest& digest) const;
     /// A reader finds this chunk of a download.
     [[nodiscard]] bool readable(const Digest& digest, ChunkIndex chunk) const;
     /// The links that its chunks are checked with, from S_1 on; good until the next event.

@@ -7,7 +7,7 @@ void Transfer::Impl::on_get_chunk(Instant now, const NodeId& from, const wire::G
     Download* download = find(m.digest);
     const bool in_grid = m.size <= kBlobSizeMax && m.chunk < ChunkGrid(m.size).count();
     const bool here = download == nullptr ? whole_size(m.digest) == m.size
-                                          : download->size() == m.size && in_grid && download->has(m.chunk);
+                                          : download->size() == m.size && in_grid && download->may_give(m.chunk);
     if (in_grid && here) {
         context.send_window.on_asked(now, download != nullptr ? download->swarm().downloaders() + 1
                                                               : seeder.downloaders(now, m.digest));

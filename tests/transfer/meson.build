@@ -43,6 +43,7 @@ test('transfer', executable(
   'source_choice_test.cc',
   'spare_source_test.cc',
   'standstill_test.cc',
+  'succession_test.cc',
   'swarm_fault_test.cc',
   'swarm_few_test.cc',
   'swarm_sim.cc',

@@ -150,6 +150,46 @@ TEST_CASE("chunks that were told of just as the disk failed are taken back by th
     CHECK(told->second.chunks.set_count() == 0);
 }
 
+TEST_CASE("a fetcher whose disk fills up gives what is there, until its successor is further") {
+    // It took all back, and with that the only copy of its last chunk.
+    CoreRig rig;
+    rig.start(false);
+    rig.core.add_reader(rig.now, rig.digest, kReader, 3 * kChunkSizeMin, rig.grid.blob_size(), rig.out);
+    rig.core.on_message(rig.now, node(2), wire::Interest{rig.digest, rig.grid.blob_size(), 0, 0}, rig.out);
+    ChunkMap on_disk(rig.grid.count());
+    for (ChunkIndex chunk = 0; chunk < 3; ++chunk) {
+        const ByteView link = ByteView(rig.chain.bytes()).subspan(chunk * 32, 32);
+        rig.core.on_first_hand(rig.now, rig.digest, chunk, Bytes(link.begin(), link.end()), rig.out);
+        on_disk.set(chunk);
+    }
+    RequestId request = 0;
+    const auto gives = [&](ChunkIndex chunk) {
+        const std::size_t before = rig.all<ServeChunk>().size();
+        const wire::GetChunk ask{++request, rig.digest, rig.grid.blob_size(), chunk};
+        rig.core.on_message(rig.now, node(2), ask, rig.out);
+        rig.core.on_served(rig.now, node(2), request, true, rig.out);
+        return rig.all<ServeChunk>().size() > before;
+    };
+    const auto last_map = [&] { return rig.sent<wire::Map>().back().second; };
+    SUBCASE("the disk fails, and nothing of it is read any more") {
+        rig.core.pass(rig.now, rig.digest, ChunkMap(rig.grid.count()), 4, rig.out);
+    }
+    SUBCASE("the disk is full") {
+        rig.core.pass(rig.now, rig.digest, on_disk, 4, rig.out);
+        CHECK(last_map().chunks == on_disk);
+        CHECK_FALSE(last_map().first_hand);  // by which its followers know
+        CHECK(gives(2));
+        CHECK_FALSE(gives(3));
+        rig.source(1);
+        rig.answer_chain(1, rig.chain.bytes());
+        REQUIRE_FALSE(rig.all<FetchChunk>().empty());
+        rig.arrive(rig.all<FetchChunk>().front());
+        CHECK_FALSE(gives(3));
+    }
+    CHECK(last_map().chunks.set_count() == 0);
+    CHECK_FALSE(gives(2));
+}
+
 TEST_CASE("there is room after all: the download is one like any other, and peers hear of it") {
     Passing rig;
     const std::uint64_t at = rig.read_on(0, 10 * kChunkSizeMin);

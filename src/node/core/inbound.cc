@@ -14,11 +14,12 @@ constexpr bool in_family(std::uint8_t type, wire::FrameType first, wire::FrameTy
     return type >= static_cast<std::uint8_t>(first) && type <= static_cast<std::uint8_t>(last);
 }
 
-/// The blob of which the sender says that it has nothing, or that it wants no more.
-const Digest* taken_back_by(const wire::TransferMessage& message) {
+/// The blob of which the sender says that it does not fetch it, has nothing, or wants no more.
+const Digest* not_fetched_by(const wire::TransferMessage& message) {
     if (const auto* done = std::get_if<wire::Done>(&message)) return &done->digest;
     const auto* map = std::get_if<wire::Map>(&message);
-    return map != nullptr && !map->complete && map->chunks.set_count() == 0 ? &map->digest : nullptr;
+    if (map == nullptr || map->complete) return nullptr;
+    return !map->first_hand || map->chunks.set_count() == 0 ? &map->digest : nullptr;
 }
 
 }  // namespace
@@ -109,7 +110,7 @@ void Core::on_send_failed(NodeId to, const Endpoint& address, wire::Purpose purp
 
 void Core::on_transfer(NodeId from, const wire::TransferMessage& message) {
     parts_.transfer.on_message(parts_.now(), from, message, parts_.transfer_out);
-    if (const Digest* const digest = taken_back_by(message)) downloads_.first_hand().on_gives_no_more(*digest, from);
+    if (const Digest* const digest = not_fetched_by(message)) downloads_.first_hand().on_gives_no_more(*digest, from);
     drain();
 }
 

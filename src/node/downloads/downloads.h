@@ -164,6 +164,7 @@ class Downloads {
         directory::LookupId lookup = 0;
         std::optional<Beside> beside;
         bool passing = false;  // `partial` is in memory, and holds what the streams need
+        std::shared_ptr<store::File> left_on_disk;  // meanwhile: what it had before, for peers
         bool asking_room = false;
         std::shared_ptr<store::PassFile> memory;  // of its streams that began while it passed through
         std::shared_ptr<const store::Partial> passed;  // of `memory`, since the blob is kept after all

@@ -53,6 +53,12 @@ std::shared_ptr<store::File> Downloads::open_file(const Digest& digest) {
 
 void Downloads::serve(const transfer::ServeChunk& action) {
     first_hand_.taken(action.digest);
+    const Download* const download = find(action.digest);
+    if (download != nullptr && download->memory && !parts_.store.find(action.digest)) {
+        // The chunk may have waited for its turn while the blob moved to another file.
+        if (download->partial && !download->partial->map().has(action.chunk)) return refuse(action);
+        if (download->left_on_disk) return send(action, download->left_on_disk);
+    }
     if (auto file = open_file(action.digest)) return send(action, std::move(file));
     const auto [waiting, is_first] = opening_.try_emplace(action.digest);
     waiting->second.chunks.push_back(action);

@@ -7,6 +7,7 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "node/downloads/first_hand_pull.h"
+#include "transfer/succession.h"
 
 namespace fastreg::node {
 namespace {
@@ -25,6 +26,7 @@ constexpr Duration kTrustLimited = 60s;       // where the registry has a limit:
 constexpr Duration kTrustOverGrant = 4s;      // since the last chunk: a lease that seems needless is given back
 constexpr Duration kTrustSuccessor = 5s;      // by who has yielded to it: a client waits 8 s for a chunk
 constexpr Duration kLookAtSuccessor = 100ms;  // in its first second: until it is seen to get on, both fetch
+constexpr Duration kLookAtMembers = 20ms;     // by a successor that waits for their chunks
 constexpr std::size_t kPassagesMax = 16;      // each keeps a connection for as long as its client takes
 /// Links to a node keep failing for so long, with no longer pause: had it died, its lease would be free by then.
 constexpr Duration kUnreachable = 2500ms;
@@ -141,7 +143,7 @@ void FirstHand::ask_lease(const Digest& digest, Pull& pull) {
     const directory::LookupId id = next_ask_++;
     asked_.emplace(id, digest);
     pull.terms.first = pull.partial ? pull.partial->map().first_missing() : 0;
-    const bool got_on = pull.take_progress() || pull.aside;
+    const bool got_on = pull.take_progress() || pull.aside || pull.look_at_members != Instant::never();
     if (!pull.terms.holds && is_ahead(digest, pull.fetcher)) pull.owed = std::min(pull.owed, parts_.now());
     const bool mute = follows_mute(digest, pull);
     const bool accuses = std::exchange(pull.accuses, false) || mute;
@@ -257,7 +259,19 @@ void FirstHand::lead(const Digest& digest, Pull& pull) {
         pull.wait_for_registry();
         return pull.end_trickle();
     }
-    if (pull.partial) pull.begin();
+    begin_in_time(digest, pull);
+}
+
+void FirstHand::begin_in_time(const Digest& digest, Pull& pull) {
+    const Instant now = parts_.now();
+    pull.look_at_members = Instant::never();
+    if (!pull.granted || !pull.partial || pull.fetching()) return;
+    if (now < pull.succeeds_by && !pull.beside && !pull.alone && parts_.transfer.successor_waits(now, digest)) {
+        pull.look_at_members = now + kLookAtMembers;
+        return;
+    }
+    pull.succeeds_by = {};
+    pull.begin();
 }
 
 void FirstHand::lead_until_handed_over(const Digest& digest, Pull& pull) {
@@ -341,6 +355,7 @@ void FirstHand::on_gives_no_more(const Digest& digest, const NodeId& node) {
 void FirstHand::ask_lease_within(Pull& pull, Duration time) {
     if (pull.granted || pull.wake == Instant::never()) return;
     pull.wake = std::min(pull.wake, parts_.now() + time);
+    pull.succeeds_by = pull.wake + transfer::Succession::kWaitsMost;
     pull.seen = std::numeric_limits<ChunkIndex>::max();  // chunks that still go round are no word of the fetcher
 }
 
@@ -546,12 +561,16 @@ void FirstHand::on_deadline(Instant now) {
     }
     std::vector<Digest> due;
     for (const auto& [digest, pull] : pulls_) {
-        if (pull->wake <= now) due.push_back(digest);
+        if (std::min(pull->wake, pull->look_at_members) <= now) due.push_back(digest);
     }
     for (const Digest& digest : due) {
         const auto at = pulls_.find(digest);
         if (at == pulls_.end()) continue;
         Pull& pull = *at->second;
+        if (pull.wake > now && pull.look_at_members <= now) {
+            begin_in_time(digest, pull);
+            continue;
+        }
         pull.stop_if_caught_up();
         const ChunkIndex here = pull.partial ? pull.partial->map().set_count() : 0;
         const bool follows = !pull.granted && !pull.accuses && !pull.was_refused_beside();
@@ -572,6 +591,7 @@ Instant FirstHand::next_deadline() const {
         if (one.fetching()) next = std::min(next, rates_.next_look(one.origin()));
         if (one.waits_for_its_turn()) next = std::min(next, one.turn());
     });
+    for (const auto& [digest, pull] : pulls_) next = std::min(next, pull->look_at_members);
     return next;
 }
 

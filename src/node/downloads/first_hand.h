@@ -111,7 +111,7 @@ class FirstHand {
     void on_lease(const directory::LeaseSaid& said);
     /// It may have been the one that fetches for all.
     void on_link_down(const NodeId& node);
-    /// It says that it has nothing of the blob now, or wants it no more: its disk may be full.
+    /// It says that it does not fetch the blob, has nothing of it, or wants it no more: its disk may be full.
     void on_gives_no_more(const Digest& digest, const NodeId& node);
     /// That its links failed while it was away says nothing of its new boot.
     void on_started_anew(const NodeId& node) { outages_.erase(node); }
@@ -143,6 +143,8 @@ class FirstHand {
     [[nodiscard]] bool follows_whole(const Digest& digest, const Pull& pull) const;
     void hear_word(const Digest& digest, Pull& pull, directory::Word word);
     void lead(const Digest& digest, Pull& pull);
+    /// At once, but for a successor while chunks of the fetcher before it go round (transfer/succession.h).
+    void begin_in_time(const Digest& digest, Pull& pull);
     /// It is fetching, and has yielded its lease.
     void lead_until_handed_over(const Digest& digest, Pull& pull);
     void follow(const Digest& digest, Pull& pull, const directory::LeaseSaid& said);

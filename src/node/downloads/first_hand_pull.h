@@ -68,6 +68,10 @@ class FirstHand::Pull final : public OutsideFetch {
     ChunkIndex seen = 0;  // chunks that were here when the wake was set
     /// It `passes`, and leaves the lease to nodes that have room.
     Instant others_first_until{};
+    /// The fetcher that it followed has stopped: so long it may wait, with the lease, for chunks that members have.
+    Instant succeeds_by{};
+    /// While it does.
+    Instant look_at_members = Instant::never();
     /// When it last gave the lease back for want of a turn.
     Instant queued_until{};
     /// When `fetcher` was first seen to be ahead, since `moved`.

@@ -87,6 +87,7 @@ void Downloads::begin_passing(const Digest& digest, Download& download, const Er
     const bool readable = why.code == Errc::no_space;
     download.partial = store::Partial::pass_through(digest, *download.size, readable ? begun : nullptr);
     download.memory = download.partial->memory();
+    download.left_on_disk = readable && begun ? begun->file() : nullptr;
     download.passed = nullptr;
     download.passing = true;
     first_hand_.passes(digest);
@@ -242,6 +243,7 @@ void Downloads::keep(const Digest& digest, Download& download, std::shared_ptr<s
     log::info("blob.kept_after_all", {{"digest", digest.brief()}, {"bytes", *download.size}});
     full_until_ = {};
     download.passing = false;
+    download.left_on_disk = nullptr;
     download.passed = std::exchange(download.partial, std::move(partial));
     const ChunkMap& here = download.partial->map();
     for (ChunkIndex chunk = here.first_set(); chunk < here.count(); chunk = here.first_set(chunk + 1)) {

@@ -159,9 +159,72 @@ TEST_CASE_FIXTURE(LeaseStory, "a fetcher whose disk fills up is succeeded at onc
     core.on_frame(peer(9), wire::Purpose::directory, wire::encode(wire::LeaseAsk{.subject = own, .done = true}));
     const wire::Map nothing{own, blob.size(), false, false, true, ChunkMap(ChunkGrid(blob.size()).count()), {}};
     SUBCASE("the blob passes through it") { core.on_transfer(peer(9), nothing); }
+    SUBCASE("it still gives its one chunk") {
+        wire::Map left{own, blob.size(), false, false, false, nothing.chunks, {}};
+        left.chunks.set(0);
+        core.on_transfer(peer(9), left);
+    }
     SUBCASE("nobody reads it there") { core.on_transfer(peer(9), wire::Done{own}); }
     pass(200ms);
     CHECK(origin.offsets == std::vector{kChunkSizeMin});
+}
+
+TEST_CASE_FIXTURE(LeaseStory, "a successor does not ask the registry for chunks that are still coming from members") {
+    // It fetched ten of them again, and the crowd stood still for that time.
+    const Digest own = owned_here();
+    const ChunkGrid grid(100'000'000);
+    other_asks(own);
+    want(own, grid.blob_size());
+    member_gives_chunk(own, grid.blob_size());
+    pass(100ms);
+    wire::Map map{own, grid.blob_size(), false, false, true, ChunkMap(grid.count()), {}};
+    for (ChunkIndex chunk = 0; chunk < 200; ++chunk) map.chunks.set(chunk);
+    core.on_transfer(peer(9), wire::Interest{own, map.size, 1});
+    core.on_transfer(peer(9), map);
+    core.on_transfer(peer(9), wire::ChainPage{own, map.size, 0, Bytes(200 * 32)});
+    std::size_t answered = 0;
+    const auto chunks_come_for = [&](Duration time) {
+        for (; time > Duration{}; time -= 40ms) {
+            pass(40ms);
+            REQUIRE(answered < net.fetches.size());
+            core.on_fetch_end(peer(9), net.fetches[answered++], {transfer::ChunkOutcome::stored, grid.chunk_size()});
+        }
+    };
+    chunks_come_for(400ms);
+    core.on_frame(peer(9), wire::Purpose::directory, wire::encode(wire::LeaseAsk{.subject = own, .done = true}));
+    map.first_hand = false;
+    core.on_transfer(peer(9), map);
+    chunks_come_for(1s);
+    CHECK(origin.offsets.empty());
+    CHECK_FALSE(core.downloads().first_hand().fetcher_of(own));  // it has the lease all the same
+    SUBCASE("until they stop") { pass(300ms); }
+    SUBCASE("but for two seconds at most") { chunks_come_for(1200ms); }
+    CHECK(origin.offsets.size() == 1);
+}
+
+TEST_CASE_FIXTURE(LeaseStory, "a fetcher whose disk is full sends members the chunks that are on it") {
+    const Digest own = owned_here();
+    const ChunkGrid grid(30'000'000);
+    core.downloads().first_hand().found_at(own, {&origin, "library/app", false});
+    BodyReader reader;
+    reader.open(core, own, grid.blob_size(), 0, grid.blob_size());
+    for (int step = 0; step < 100 && origin.offsets.empty(); ++step) pass(10ms);
+    REQUIRE(origin.receiver != nullptr);
+    const ByteView first = ByteView(blob).first(grid.chunk_size());
+    (void)origin.receiver->on_bytes(first);
+    pass(50ms);
+    disk.fs.set_capacity(0);
+    (void)origin.receiver->on_bytes(first);
+    pass(50ms);
+    REQUIRE(core.downloads().passing().streams == 1);
+    core.on_transfer(peer(9), wire::GetChunk{1, own, grid.blob_size(), 1});
+    core.on_transfer(peer(9), wire::GetChunk{2, own, grid.blob_size(), 0});
+    REQUIRE(net.served.size() == 1);
+    CHECK(dynamic_cast<store::PassFile*>(net.served[0].file.get()) == nullptr);  // a transport needs its descriptor
+    Bytes sent(net.served[0].length);
+    REQUIRE(net.served[0].file->pread(sent, net.served[0].offset));
+    CHECK(std::ranges::equal(sent, first));
+    core.downloads().close_stream(reader.id);
 }
 
 TEST_CASE_FIXTURE(LeaseStory, "a node without room leaves a large blob's lease to one that asks a moment later") {

@@ -28,8 +28,8 @@ struct LeaseStory : Puller {
         while (core.directory().owners(own).front() == peer(9)) own = digest_of(HashAlg::sha256, as_bytes(own.str()));
         return own;
     }
-    void member_gives_chunk(const Digest& of) {
-        disk.store->open_partial(of, blob.size(), [&](auto partial) {
+    void member_gives_chunk(const Digest& of, std::optional<std::uint64_t> size = {}) {
+        disk.store->open_partial(of, size.value_or(blob.size()), [&](auto partial) {
             const ChunkIndex next = (*partial)->map().first_missing();
             const auto landing = store::ChunkLanding::first_hand(*partial, next, (*partial)->link_before(next));
             disk.store->land(*landing, 0, store::make_block(ByteView(blob).first(kChunkSizeMin)), {}, [](auto) {});
