@@ -297,6 +297,9 @@ void Service::get_mirrored(r::GetBlob ask, bool may_ask, OnAnswer answer) {
                                   : repo::BlobLinkValue::decode(rows->front().value);
             if (!link) return say(answer, refusal(link.error(), r::ErrorCode::blob_unknown));
             mirror_->prove(ask.name.repository, ask.digest, *link, [=, this](const Status& proven) {
+                if (!proven && may_ask && asks_again_in_jam(proven.error(), core_.now())) {
+                    return confirm_mirrored(ask, core_.now(), answer);
+                }
                 if (!proven) return say(answer, upstream_said(proven.error(), r::ErrorCode::blob_unknown));
                 // A manifest may say any size: where it is not that of the blob here, or on its way, upstream decides.
                 Downloads& downloads = core_.downloads();

@@ -29,7 +29,7 @@ struct Unheard : LoneNode {
         service.handle(std::move(route), {.loopback = true},
                        [this](ServiceAnswer said) { status = std::get<registry::Answer>(said.what).head.status; });
     }
-    void ask_for_blob() { ask(registry::GetBlob{name, digest_of(HashAlg::sha256, as_bytes("layer")), false, {}, {}}); }
+    void ask_for_blob() { ask(registry::GetBlob{name, layer, false, {}, {}}); }
     /// What was asked of the owners so far is lost; from now on they answer that they have no rows.
     void be_heard_by_owners() {
         net.sent.clear();
@@ -46,6 +46,7 @@ struct Unheard : LoneNode {
     }
 
     const registry::Name name{{}, "team/app", {}};
+    const Digest layer = digest_of(HashAlg::sha256, as_bytes("layer"));
     FarOrigin origin;
     Mirror mirror;
     Service service;
@@ -159,4 +160,40 @@ TEST_CASE_FIXTURE(Unheard, "a mirror that the members suspect asks its registry 
         CHECK(status == 503);
         CHECK(origin.asked <= 52);
     }
+}
+
+TEST_CASE_FIXTURE(Unheard, "so it does for a layer that a manifest names, when nobody says whether that is private") {
+    service.set_mirror(&mirror);
+    const std::string mirrored = *mirror.rows_of_default(name.repository, false);
+    const repo::BlobLinkValue link{5, repo::BlobLinkValue::Origin::upstream_public, {}, Digest{}};
+    const std::string key = repo::blob_key(layer);
+    std::vector<repo::Row> rows;
+    core.write_rows(mirrored, {{key, link.encode()}}, [&](const Status&) {
+        core.read_rows(mirrored, repo::Query::one(key), [&](auto found, bool) { rows = found.value(); });
+    });
+    pass(100ms);
+    REQUIRE(rows.size() == 1);
+    meet_owners();
+    const auto jam = [&](int seconds) {  // in which the owners of the repository alone are heard
+        for (int step = 0; step < 10 * seconds; ++step, pass(100ms)) {
+            if (step % 10 == 0) hear_suspicion(core);
+            for (const auto& [to, frame] : std::exchange(net.sent, {})) {
+                const auto message = wire::decode_repo(frame);
+                const auto* get = message ? std::get_if<wire::RepoGet>(&*message) : nullptr;
+                if (get == nullptr || get->repository.starts_with("private@")) continue;
+                wire::RepoGetReply reply{.request = get->request};
+                if (get->repository == mirrored) reply.rows = rows;
+                core.on_frame(to, wire::Purpose::directory, wire::encode(wire::RepoMessage{reply}));
+            }
+        }
+    };
+    ask_for_blob();
+    jam(1);
+    REQUIRE(origin.asked == 0);  // it has the row
+    jam(6);
+    REQUIRE(origin.asked > 0);
+    REQUIRE(status == 0);
+    origin.says = {Errc::not_found, 0, "no such blob"};
+    jam(8);
+    CHECK(status == 404);
 }
