@@ -105,7 +105,7 @@ struct SilentNet : Net {
     void fetch(Fetch one) override { fetches.push_back(one.request); }
     void cancel_fetch(NodeId, RequestId) override {}
     void discard_fetch(RequestId) override {}
-    void serve(Serve chunk) override { served.push_back(std::move(chunk)); }
+    void serve(Serve chunk) override { served_from.push_back(chunk.file); }
     void cancel_serve(NodeId, RequestId) override {}
     void drop_data(NodeId, const std::string&) override {}
     void forget_chunks(const Digest& digest) override { forgotten.push_back(digest); }
@@ -117,7 +117,7 @@ struct SilentNet : Net {
     std::vector<Endpoint> sent_to;
     std::vector<NodeId> data_to;
     std::vector<RequestId> fetches;
-    std::vector<Serve> served;
+    std::vector<std::weak_ptr<store::File>> served_from;  // a file that is kept open keeps its room
     std::vector<std::pair<NodeId, wire::Frame>> sent;
 };
 

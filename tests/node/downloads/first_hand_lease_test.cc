@@ -219,10 +219,12 @@ TEST_CASE_FIXTURE(LeaseStory, "a fetcher whose disk is full sends members the ch
     REQUIRE(core.downloads().passing().streams == 1);
     core.on_transfer(peer(9), wire::GetChunk{1, own, grid.blob_size(), 1});
     core.on_transfer(peer(9), wire::GetChunk{2, own, grid.blob_size(), 0});
-    REQUIRE(net.served.size() == 1);
-    CHECK(dynamic_cast<store::PassFile*>(net.served[0].file.get()) == nullptr);  // a transport needs its descriptor
-    Bytes sent(net.served[0].length);
-    REQUIRE(net.served[0].file->pread(sent, net.served[0].offset));
+    REQUIRE(net.served_from.size() == 1);
+    const auto file = net.served_from[0].lock();
+    REQUIRE(file);
+    CHECK(dynamic_cast<store::PassFile*>(file.get()) == nullptr);  // a transport needs its descriptor
+    Bytes sent(first.size());
+    REQUIRE(file->pread(sent, 0));
     CHECK(std::ranges::equal(sent, first));
     core.downloads().close_stream(reader.id);
 }
