@@ -121,9 +121,6 @@ TEST_CASE("in a jam many downloads dial no more often than one, and each has its
     CHECK(std::ranges::min(dials) >= 3);
 }
 
-}  // namespace
-}  // namespace fastreg::transfer
-
 TEST_CASE("a node that the members suspect calls nobody silent") {
     // At a hundredth of its uplink it named all six of its peers, whom its requests had not reached.
     CoreRig rig;
@@ -152,3 +149,6 @@ TEST_CASE("a node that the members suspect calls nobody silent") {
         CHECK(named());
     }
 }
+
+}  // namespace
+}  // namespace fastreg::transfer

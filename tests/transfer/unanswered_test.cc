@@ -2,6 +2,7 @@
 #include "transfer/unanswered.h"
 
 #include "core_rig.h"
+#include "transfer/peer.h"
 
 namespace fastreg::transfer {
 namespace {

@@ -34,6 +34,7 @@ TEST_CASE("each message of 0.1.0 is read, and written the same again") {
         INFO(entry.path().filename().string());
         std::ifstream file(entry.path(), std::ios::binary);
         const std::string text(std::istreambuf_iterator<char>(file), {});
+        REQUIRE(text.size() >= 2);
         const ByteView body = as_bytes(text).subspan(2);
         const Frame frame{static_cast<std::uint8_t>(text[0]), 0, static_cast<std::uint8_t>(text[1]),
                           Bytes(body.begin(), body.end())};
