@@ -55,11 +55,10 @@ if get_option('unity') != 'off'
   add_project_arguments(cpp.get_supported_arguments('-Wno-subobject-linkage'), language: 'cpp')
 endif
 
-# g++ 16 warns of the unset half of std::expected, which nobody reads: often with sanitizers or a room seen whole, and a
-# few times in the build `dev`, which shows the warning and goes on.
-if cpp.get_id() == 'gcc'
-  shows_it = get_option('b_sanitize') == 'none' and get_option('unity') == 'off'
-  add_project_arguments(shows_it ? '-Wno-error=maybe-uninitialized' : '-Wno-maybe-uninitialized', language: 'cpp')
+# What the sanitizers add, and a room seen whole, make g++ 16 warn of the unset half of std::expected, which nobody
+# reads. The build `dev` has neither and keeps the warning.
+if cpp.get_id() == 'gcc' and (get_option('b_sanitize') != 'none' or get_option('unity') != 'off')
+  add_project_arguments('-Wno-maybe-uninitialized', language: 'cpp')
 endif
 
 threads = dependency('threads')

@@ -47,8 +47,8 @@ void Store::Impl::open_partial(const Digest& digest,
         const std::uint64_t before = slot != slots.end() ? slot->second.size() : 0;
         const std::uint64_t more = size - std::min(size, before);
         with_room(more, [this, digest, size, more, done] {
-            open_in_room(digest, size, [this, digest, size, more, done](Result<std::shared_ptr<Partial>> opened) {
-                if (opened || opened.error().code != Errc::no_space) return done(std::move(opened));
+            open_in_room(digest, size, [this, digest, size, more, done](const auto& opened) {
+                if (opened || opened.error().code != Errc::no_space) return done(opened);
                 // Others have filled the file system since the last look at it.
                 make_room(more, [this, digest, size, done] { open_in_room(digest, size, done); });
             });

@@ -92,7 +92,7 @@ void Service::resolve(const Name& name, Sight sight, Core::Wait wait, std::funct
                     any,
                     wait,
                     [this, ours = name.repository, theirs = std::move(*theirs), then = std::move(then)](
-                        Result<std::vector<repo::Row>> rows, bool) {
+                        const Result<std::vector<repo::Row>>& rows, bool) {
                         if (!rows) return then(std::unexpected<Error>(rows.error()));
                         if (mirror_ == nullptr && rows->empty()) return then(fail(Errc::unavailable, kStops));
                         then(rows->empty() ? Resolved{theirs, true} : Resolved{ours, false});
@@ -277,7 +277,7 @@ void Service::get_mirrored(r::GetManifest ask, OnAnswer answer) {
     // What a digest names never changes: its row is enough.
     core_.read_rows(repository,
                     repo::Query::one(repo::manifest_key(*digest)),
-                    [this, repository, reference, serve](Result<std::vector<repo::Row>> rows, bool) {
+                    [this, repository, reference, serve](const Result<std::vector<repo::Row>>& rows, bool) {
                         if (!rows || !rows->empty() || mirror_ == nullptr) return serve({});
                         mirror_->want(repository, reference, serve);
                     });

@@ -221,7 +221,7 @@ class ReferenceWalk : public std::enable_shared_from_this<ReferenceWalk> {
     void list_tags() {
         core_.read_rows(repository_,
                         repo::Query::prefix(std::string(repo::kTagPrefix), "", ReferenceFacts::kTagsMax),
-                        [self = shared_from_this()](Result<std::vector<repo::Row>> rows, bool) {
+                        [self = shared_from_this()](const Result<std::vector<repo::Row>>& rows, bool) {
                             if (rows) {
                                 for (const auto& tag : *rows) {
                                     self->facts_.tags.emplace_back(repo::tag_of(tag.key).value_or(""));
