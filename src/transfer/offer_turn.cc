@@ -10,12 +10,13 @@ constexpr int kAsQuickAsKeeper = 2;  // times
 constexpr Duration kKeeperGetsNothing = 200ms;
 
 bool speaks(const OfferTurn::Node& node) { return node.wants && !node.mute; }
+bool relays(const OfferTurn::Node& node) { return speaks(node) && node.takes && node.passes_on; }
 
 /// The nodes that can do with all places, and feed the others.
-std::size_t count_relays(std::span<const OfferTurn::Node> nodes) {
+std::size_t count_relays(std::span<const OfferTurn::Node> nodes, const SlowTakers& slow) {
     Duration keeper_took = Duration::max();
     for (const OfferTurn::Node& node : nodes) {
-        if (!speaks(node) || node.passes_on) continue;
+        if (!speaks(node) || node.passes_on || slow.is_slow(node.took)) continue;
         if (node.open == 0 && node.quiet > kKeeperGetsNothing) return 0;
         if (node.took.count() > 0) keeper_took = std::min(keeper_took, node.took);
     }
@@ -24,17 +25,17 @@ std::size_t count_relays(std::span<const OfferTurn::Node> nodes) {
         return keeper_took == Duration::max() || (took.count() > 0 && took <= keeper_took * kAsQuickAsKeeper);
     };
     return static_cast<std::size_t>(std::ranges::count_if(nodes, [&](const OfferTurn::Node& node) {
-        return speaks(node) && node.takes && node.passes_on && is_quick(node.took);
+        return relays(node) && is_quick(node.took) && !slow.is_slow(node.took);
     }));
 }
 
 }  // namespace
 
-OfferTurn::OfferTurn(std::size_t places, std::span<const Node> nodes)
-    : any_speaks_(std::ranges::any_of(nodes, speaks)) {
+OfferTurn::OfferTurn(std::size_t places, std::span<const Node> nodes, bool slow_one_is_tried)
+    : any_speaks_(std::ranges::any_of(nodes, speaks)), slow_one_is_tried_(slow_one_is_tried) {
     for (const Node& node : nodes) {
         if (node.far) far_offers_.on_far(node.took, node.unconfirmed > 0);
-        if (!node.far && speaks(node) && node.takes && node.passes_on) far_offers_.on_near(node.took);
+        if (!node.far && relays(node)) far_offers_.on_near(node.took);
     }
     if (!far_offers_.none()) {
         share_out(places, nodes);
@@ -46,10 +47,13 @@ OfferTurn::OfferTurn(std::size_t places, std::span<const Node> nodes)
 }
 
 void OfferTurn::share_out(std::size_t places, std::span<const Node> nodes) {
+    for (const Node& node : nodes) {
+        if (relays(node)) slow_takers_.on_taker(node.took);
+    }
     const std::size_t all = std::max<std::size_t>(1, nodes.size());
-    const std::size_t relays = count_relays(nodes);
+    const std::size_t quick = count_relays(nodes, slow_takers_);
     // Rounded up: a place that is left over would go to one that keeps its chunks.
-    open_max_ = relays > 0 && relays < all ? (places + relays - 1) / relays : std::max<std::size_t>(1, places / all);
+    open_max_ = quick > 0 && quick < all ? (places + quick - 1) / quick : std::max<std::size_t>(1, places / all);
     // Never all of them, while there are others: it may never say that it has the chunks.
     unconfirmed_max_ = std::max({kUnconfirmedEach, open_max_ * 2, places * kUnconfirmedEach / all});
 }
@@ -62,6 +66,7 @@ OfferTurn::Is OfferTurn::of(const Node& node) const {
     // Each offer to one that has stopped holds a place until it lapses. A dozen such would hold all places, and the
     // longer, the more slowly chunks leave.
     if (node.mute && any_speaks_) return Is::left_out;
+    if (slow_one_is_tried_ && slow_takers_.is_slow(node.took)) return Is::if_nobody_else;
     return node.passes_on ? Is::now : Is::if_nobody_else;
 }
 

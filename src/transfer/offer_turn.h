@@ -7,6 +7,7 @@
 
 #include "base/instant.h"
 #include "transfer/far_offers.h"
+#include "transfer/slow_takers.h"
 
 namespace fastreg::transfer {
 
@@ -27,9 +28,11 @@ class OfferTurn {
     enum class Is { now, if_nobody_else, left_out };
 
     /// `places`: offers that may wait for their chunk, to all of `nodes` together.
-    OfferTurn(std::size_t places, std::span<const Node> nodes);
+    /// `slow_one_is_tried`: an offer of any blob is open at a slow node (slow_takers.h).
+    OfferTurn(std::size_t places, std::span<const Node> nodes, bool slow_one_is_tried = false);
 
     [[nodiscard]] Is of(const Node& node) const;
+    [[nodiscard]] const SlowTakers& slow_takers() const { return slow_takers_; }
 
     /// Offers for each place: one waits, and the chunks of two fill the way to the node and back.
     static constexpr std::size_t kUnconfirmedEach = 3;
@@ -40,7 +43,9 @@ class OfferTurn {
     std::size_t open_max_ = 1;  // of one node
     std::size_t unconfirmed_max_ = 1;
     bool any_speaks_ = false;
+    bool slow_one_is_tried_ = false;
     FarOffers far_offers_;
+    SlowTakers slow_takers_;
 };
 
 }  // namespace fastreg::transfer

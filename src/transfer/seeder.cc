@@ -250,6 +250,7 @@ bool Seeder::on_not_here(Instant now, const NodeId& from, const Digest& digest, 
 }
 
 void Seeder::on_node_gone(Instant now, const NodeId& node, Outbox& out) {
+    offer_times_.on_node_gone(node);
     for (auto& [digest, seed] : seeds_) {
         std::erase(seed.finished, node);
         if (!seed.leeches.contains(node)) continue;

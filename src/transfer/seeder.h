@@ -15,6 +15,7 @@
 #include "transfer/context.h"
 #include "transfer/first_copies.h"
 #include "transfer/offer_pace.h"
+#include "transfer/offer_times.h"
 #include "transfer/offer_turn.h"
 #include "transfer/swarm.h"
 
@@ -73,7 +74,6 @@ class Seeder {
         std::size_t open = 0;      // offers to it that it was not sent yet
         Instant offer_from{};      // it let an offer lapse
         Instant seen;
-        Duration took{};        // its last offer, until it had the chunk
         bool declined = false;  // it keeps nothing, and takes no offers
         bool deceived = false;  // what it says that it has is of a chain that the registry has refuted
         bool mute = false;      // it has said nothing since an offer that lapsed
@@ -105,6 +105,7 @@ class Seeder {
         FirstCopies first_copies;
         std::vector<OpenOffer> open;
         std::optional<NodeId> last_offered;  // each blob goes round all its nodes (docs/decisions/0069)
+        SlowTakers slow_takers;              // as of its last turn
         bool in_line = false;  // it may have something to offer, and there is no room
         std::vector<NodeId> stalls_ended;  // whose; see UnofferedRequest
         Instant came{};        // a chunk from the registry, the last time
@@ -145,6 +146,7 @@ class Seeder {
     [[nodiscard]] std::size_t open_offers() const;
     [[nodiscard]] bool hoards(const Seed& seed, const NodeId& node) const;
     [[nodiscard]] bool may_offer(Instant now, const Seed& seed) const;
+    [[nodiscard]] bool slow_one_is_tried() const;
     [[nodiscard]] bool passes_on(Instant now, const NodeId& node) const;
     [[nodiscard]] OfferTurn::Node standing_of(Instant now, const Seed& seed, const NodeId& node,
                                               const Leech& leech) const;
@@ -172,6 +174,7 @@ class Seeder {
     std::map<Digest, Seed> seeds_;
     std::deque<Digest> line_;  // of the seeds that are in_line
     Keepers keepers_;  // until no blob is offered any more
+    OfferTimes offer_times_;  // likewise
     NodeId last_offered_;   // of any blob; a new blob's round begins after that node
     Digest first_offered_;  // with another one after a pause the pace is measured anew
     OfferPace pace_;

@@ -28,6 +28,7 @@ void Seeder::consider_offering(const Digest& digest, Seed& seed, Outbox& out) {
         if (std::exchange(first_offered_, digest) != digest) pace_ = {};
         pace_.on_pause();
         keepers_ = {};
+        offer_times_ = {};
     }
     context_.offering.insert(digest);
     seed.first_copies.begin_pass();
@@ -92,15 +93,25 @@ bool Seeder::hoards(const Seed& seed, const NodeId& node) const {
 
 bool Seeder::may_offer(Instant now, const Seed& seed) const {
     const std::size_t most = offers_that_wait(seed);
-    const Duration slow = pace_.slow_after();
     // Of all blobs. With so many for each, requests would queue here until their nodes took this one for dead.
     std::size_t waiting = 0;
     for (const Digest& digest : context_.offering) {
-        for (const OpenOffer& offer : seeds_.at(digest).open) {
+        const Seed& one = seeds_.at(digest);
+        const Duration slow = std::min(pace_.slow_after(), one.slow_takers.slow_from());
+        for (const OpenOffer& offer : one.open) {
             if (!offer.served && !offer.ignored && now < offer.since + slow) ++waiting;
         }
     }
     return waiting < most && open_offers() < most * OfferTurn::kUnconfirmedEach;
+}
+
+bool Seeder::slow_one_is_tried() const {
+    return std::ranges::any_of(context_.offering, [&](const Digest& digest) {
+        const Seed& seed = seeds_.at(digest);
+        return std::ranges::any_of(seed.open, [&](const OpenOffer& offer) {
+            return seed.slow_takers.is_slow(offer_times_.of(offer.to, seed.grid.chunk_size()));
+        });
+    });
 }
 
 /// As far as is known here: from earlier offers, or from this node's own requests to it in the last minute.
@@ -118,7 +129,7 @@ OfferTurn::Node Seeder::standing_of(Instant now, const Seed& seed, const NodeId&
             .mute = leech.mute,
             .passes_on = passes_on(now, node),
             .far = !context_.near(node),
-            .took = leech.took,
+            .took = offer_times_.of(node, seed.grid.chunk_size()),
             .quiet = now - leech.seen};
 }
 
@@ -126,7 +137,7 @@ OfferTurn Seeder::turn_of(Instant now, const Seed& seed) const {
     std::vector<OfferTurn::Node> nodes;
     nodes.reserve(seed.leeches.size());
     for (const auto& [node, leech] : seed.leeches) nodes.push_back(standing_of(now, seed, node, leech));
-    return {offers_that_wait(seed), nodes};
+    return {offers_that_wait(seed), nodes, slow_one_is_tried()};
 }
 
 std::map<NodeId, Seeder::Leech>::iterator Seeder::next_leech(Instant now, Seed& seed, const OfferTurn& turn,
@@ -156,6 +167,7 @@ Seeder::Asked Seeder::give_spare_copy(Instant now, Seed& seed, const NodeId& to,
 
 bool Seeder::offer_one(Instant now, const Digest& digest, Seed& seed, Outbox& out) {
     const OfferTurn turn = turn_of(now, seed);
+    seed.slow_takers = turn.slow_takers();
     NodeId previous = seed.last_offered.value_or(last_offered_);
     for (std::size_t need_nothing = 0; need_nothing < seed.leeches.size(); ++need_nothing) {
         const auto to = next_leech(now, seed, turn, previous);
@@ -295,7 +307,8 @@ void Seeder::on_arrived(Instant now, Seed& seed, const NodeId& at, ChunkIndex ch
     if (offer == seed.open.end()) return;
     if (offer->asked && !offer->spare) {  // one that did not ask had the chunk already
         seed.first_copies.watch(now, chunk, at);
-        seed.leeches.at(at).took = now - offer->opened;
+        const std::uint64_t chunk_size = seed.grid.chunk_size();
+        if (seed.grid.size_of(chunk) == chunk_size) offer_times_.on_taken(at, chunk_size, now - offer->opened);
         pace_.on_arrived(now, offer->opened);
     }
     close_offers(seed, at, chunk, true);

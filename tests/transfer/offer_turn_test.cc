@@ -48,4 +48,19 @@ TEST_CASE("the places of one that keeps its chunks go to one that passes them on
     CHECK(turn_of_other() == OfferTurn::Is::left_out);
 }
 
+TEST_CASE("slow nodes have one offer between them, and the quick ones their places") {
+    const OfferTurn::Node quick{.open = 1, .took = 40ms};
+    const OfferTurn::Node slow{.took = 81ms};
+    const std::vector nodes{quick, slow, quick, slow, slow};
+    CHECK(OfferTurn(4, nodes, false).of(slow) == OfferTurn::Is::now);
+    CHECK(OfferTurn(4, nodes, true).of(slow) == OfferTurn::Is::if_nobody_else);
+    CHECK(OfferTurn(4, nodes, true).of(quick) == OfferTurn::Is::now);
+}
+
+TEST_CASE("quick nodes that keep their chunks make no other one slow") {
+    const OfferTurn::Node keeper{.passes_on = false, .took = 40ms};
+    const OfferTurn::Node other{.took = 400ms};
+    CHECK(OfferTurn(4, std::vector{keeper, keeper, other, other}, true).of(other) == OfferTurn::Is::now);
+}
+
 }  // namespace fastreg::transfer
