@@ -28,6 +28,9 @@ FAR_FROM_RATE = 0.95
 WARNINGS = 80  # lines of the logs that a run which fails shows
 
 
+Slow = collections.namedtuple("Slow", "count mbit")
+
+
 class Blob(collections.namedtuple("Blob", "url digest data")):
     @property
     def size(self):
@@ -47,13 +50,14 @@ def arp_entries_max():
 
 class Swarm:
     """`with Swarm(16, 50) as swarm:` 16 hosts of 50 Mbit/s each way, and a source `hosts[0]` of the same or `source`.
-    With `zone_link` the second half of them is in another zone, behind one link of so many Mbit/s."""
+    With `zone_link` the second half of them is in another zone, behind one link of so many Mbit/s.
+    With `slow`, a Slow, the first of them have slower links: those ask first, too."""
 
-    def __init__(self, count, mbit, source=None, io_threads=1, zone_link=None):
+    def __init__(self, count, mbit, source=None, io_threads=1, zone_link=None, slow=Slow(0, 0)):
         tempfile.tempdir = "/dev/shm"
         self.rig = rig.Rig()
         self.count, self.mbit, self.source = count, mbit, source or mbit
-        self.zone_link = zone_link
+        self.zone_link, self.slow = zone_link, slow
         self.io_threads = io_threads  # of each node, which would take all processors for its own
         self.hosts = []  # namespaces; the first is the source's
 
@@ -86,6 +90,9 @@ class Swarm:
     def zone_of(self, number):
         return int(self.zone_link is not None and number > self.count // 2)
 
+    def mbit_of(self, number):
+        return self.source if number == 0 else self.slow.mbit if number <= self.slow.count else self.mbit
+
     def _wire(self):
         bridge = self.rig.namespace("bridge")
         for zone in range(1 + self.zone_of(self.count)):
@@ -107,9 +114,8 @@ class Swarm:
             rig.run("ip", "link", "set", port, "master", f"bridge{self.zone_of(number)}", "up", ns=bridge)
             rig.run("ip", "addr", "add", f"{self.address(number)}/24", "dev", "eth0", ns=host)
             rig.run("ip", "link", "set", "eth0", "up", ns=host)
-            rate = self.source if number == 0 else self.mbit
             for ns, device in ((host, "eth0"), (bridge, port)):
-                self.shape(ns, device, rate)
+                self.shape(ns, device, self.mbit_of(number))
         self.bridge = bridge
         if len(self.hosts) ** 2 > arp_entries_max() // 2:
             self._fill_arp_tables()
@@ -144,7 +150,7 @@ class Swarm:
     def _sample_link(self, seconds):
         """The slower one of its two directions."""
         rates = []
-        ends = (1, 2) if self.count > 1 else (0, 1)
+        ends = (self.count - 1 if self.count - self.slow.count > 1 else 0, self.count)
 
         def send(here, there):
             with rig.inside(self.hosts[there]):
@@ -186,6 +192,10 @@ class Swarm:
         source = link * self.source / self.mbit
         crossing = size / (link * self.zone_link / self.mbit) if self.zone_link else 0
         return max(size / source, size / link, self.count * size / (source + self.count * link), crossing)
+
+    def slow_bound(self, size, link):
+        """The same for the hosts with slower links."""
+        return max(self.bound(size, link), size / (link * self.slow.mbit / self.mbit))
 
     def pull_everywhere(self, work, stagger=0.0, fault=None, links=None, retries=0, at_once=None):
         """What host `number` is to fetch is `work[number - 1]`, a list of Blob: all at once, or one host every `stagger`
