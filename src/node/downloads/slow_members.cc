@@ -13,13 +13,15 @@ constexpr Duration kBadDayLasts = 120s;  // a registry that was slow is not trie
 // Bytes a second, while nothing is measured.
 constexpr double kRegistryGuess = 100e6;
 constexpr double kLineGuess = 4e6;
-/// Neighbours that download, too. Among them no guess is needed: Intake sees what the line can do.
+/// Neighbours that download, too, or did beside the first whole copy. Among them no guess is needed: Intake sees what
+/// the line can do.
 constexpr std::ptrdiff_t kCrowd = 3;
 
 /// What this node's line is known, or taken, to carry at least.
 double line_of(const transfer::DownloadView& pull, const Pace& pace, const RegistrySpeed& registry) {
-    const auto downloads = [](const transfer::PeerView& peer) { return peer.chunks > 0 && !peer.complete; };
-    const double guess = std::ranges::count_if(pull.peers, downloads) >= kCrowd ? 0 : kLineGuess;
+    const auto givers = std::ranges::count_if(pull.peers, [](const auto& peer) { return peer.chunks > 0; });
+    const bool any_whole = std::ranges::any_of(pull.peers, &transfer::PeerView::complete);
+    const double guess = givers - (any_whole ? 1 : 0) >= kCrowd ? 0 : kLineGuess;
     return std::max({guess, pace.line, registry.measured.value_or(0)});
 }
 
@@ -33,13 +35,16 @@ bool members_are_silent(const transfer::DownloadView& pull) {
            });
 }
 
+bool is_worth_a_request(double pace, double could, std::uint64_t left) {
+    if (pace < 1) return false;  // it waits for its turn
+    return pace * kTimesFaster < could && static_cast<double>(left) > pace * kSecondsLeft;
+}
+
 bool members_are_slow(const transfer::DownloadView& pull, const Pace& pace, std::uint64_t left,
                       const RegistrySpeed& registry) {
-    if (pace.now < 1) return false;  // it waits for its turn
     double gives = registry.measured.value_or(kRegistryGuess);
     if (registry.age >= kBadDayLasts) gives = std::max(gives, kRegistryGuess);
-    const double could = std::min({gives, registry.limit, line_of(pull, pace, registry)});
-    return pace.now * kTimesFaster < could && static_cast<double>(left) > pace.now * kSecondsLeft;
+    return is_worth_a_request(pace.now, std::min({gives, registry.limit, line_of(pull, pace, registry)}), left);
 }
 
 bool registry_helps(double before, double with_it) { return with_it >= before * kTimesHelps; }

@@ -22,6 +22,9 @@ struct RegistrySpeed {
     Duration age{};                                          // of `measured`
 };
 
+/// So many bytes are `left`, and come at `pace` where they `could` come quicker; both in bytes a second.
+[[nodiscard]] bool is_worth_a_request(double pace, double could, std::uint64_t left);
+
 /// `pace`: of a window in all of which members gave. `left`: bytes of all blobs that members are giving.
 [[nodiscard]] bool members_are_slow(const transfer::DownloadView& pull, const Pace& pace, std::uint64_t left,
                                     const RegistrySpeed& registry);

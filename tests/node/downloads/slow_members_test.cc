@@ -47,6 +47,15 @@ TEST_CASE("a node alone cannot tell a slow member from a slow line and tries; a 
     CHECK_FALSE(members_are_slow(pull_among(15), pace, kMuchLeft, {}));
 }
 
+TEST_CASE("nor does a node with a slow line whose crowd has finished") {
+    // Each such node asked the registry for its layers again, and gained nothing.
+    auto pull = pull_among(3);
+    for (transfer::PeerView& peer : pull.peers) peer.complete = true;
+    CHECK_FALSE(members_are_slow(pull, {.now = 1e6, .line = 1e6}, kMuchLeft, {}));
+    pull.peers.pop_back();
+    CHECK(members_are_slow(pull, {.now = 1e6, .line = 1e6}, kMuchLeft, {}));
+}
+
 TEST_CASE("a registry that was slow once is tried again after two minutes") {
     // It was never asked beside members again, and so never measured again.
     const Pace pace{.now = 1e6, .line = 1e6};
