@@ -25,6 +25,7 @@ BURST = "64kb"
 BUSY = 0.70  # above this share of the processors a run tells of the machine, not of the mesh
 NEAR_RATE = 0.985  # of a link's rate; the heads of packets take a hundredth
 FAR_FROM_RATE = 0.95
+SLOW_LEAD = 0.05  # seconds that hosts with slower links ask before the others, so that one of them fetches from a registry
 WARNINGS = 80  # lines of the logs that a run which fails shows
 
 
@@ -209,7 +210,8 @@ class Swarm:
         if fault:
             fault.begin(work)
             retries = fault.retries()
-        clients = [readers.Reader(self.hosts[i + 1], blobs, i * stagger, retries, at_once) for i, blobs in enumerate(work)]
+        clients = [readers.Reader(self.hosts[i + 1], blobs, i * stagger + SLOW_LEAD * (0 < self.slow.count <= i), retries, at_once)
+                   for i, blobs in enumerate(work)]
         busy, start = processors(), time.monotonic()
         reading = in_background(lambda: readers.read_all(clients))
         lost = fault.watch(clients) if fault else ()

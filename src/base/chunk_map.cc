@@ -86,6 +86,15 @@ bool ChunkMap::has_beyond(const ChunkMap& other) const {
     return false;
 }
 
+ChunkIndex ChunkMap::count_beyond(const ChunkMap& other) const {
+    ChunkIndex count = 0;
+    for (std::size_t w = 0; w < words_.size(); ++w) {
+        const std::uint64_t known = w < other.words_.size() ? other.words_[w] : 0;
+        count += static_cast<ChunkIndex>(std::popcount(words_[w] & ~known));
+    }
+    return count;
+}
+
 Bytes ChunkMap::to_bytes() const {
     Bytes bytes((count_ + 7) / 8);
     for (std::size_t i = 0; i < bytes.size(); ++i) {

@@ -36,6 +36,8 @@ class ChunkMap {
     [[nodiscard]] ChunkIndex last_common(const ChunkMap& other, ChunkIndex end) const;
     /// Something is set here that is not in `other`.
     [[nodiscard]] bool has_beyond(const ChunkMap& other) const;
+    /// How many are.
+    [[nodiscard]] ChunkIndex count_beyond(const ChunkMap& other) const;
 
     /// One bit a chunk, lowest index in the lowest bit; (count + 7) / 8 bytes.
     [[nodiscard]] Bytes to_bytes() const;

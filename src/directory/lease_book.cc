@@ -40,6 +40,10 @@ bool LeaseBook::yields(const Lease& lease, const Terms& terms) {
     return accused && lease.terms.holds && lease.terms.yields_at && terms.first >= *lease.terms.yields_at;
 }
 
+bool LeaseBook::is_outpaced(const Lease& lease, const Terms& terms) {
+    return terms.quicker && !terms.holds && terms.fence == lease.terms.fence && lease.terms.holds;
+}
+
 std::optional<Word> LeaseBook::word_for(Instant now, const Digest& subject, wire::LeaseScope scope) const {
     for (const wire::LeaseScope about : {scope, reach_of(wire::Told::not_now, scope)}) {
         const auto at = words_.find({subject, about});
@@ -61,10 +65,12 @@ LeaseBook::Verdict LeaseBook::judge(Instant now, const NodeId& asker, const Dige
         if (ahead) terms.fence = std::max(terms.fence, next_fence(other->terms.fence));
         // Two owners gave it while they were apart: each of them chooses the same of the two.
         const bool later = terms.holds && std::tie(terms.fence, asker) > std::tie(other->terms.fence, other->holder);
-        succeeds = yields(*other, terms);
+        succeeds = yields(*other, terms) || is_outpaced(*other, terms);
         if (!later && !succeeds && !hangs(now, *other, terms)) {
-            const ChunkIndex first = terms.holds ? other->terms.first : 0;
-            return {.holder = other->holder, .fence = other->terms.fence, .first = first};
+            return {.holder = other->holder,
+                    .fence = other->terms.fence,
+                    .first = terms.holds ? other->terms.first : 0,
+                    .succeeds = terms.holds && other->succeeds};
         }
     }
     if (const auto word = word_for(now, subject, terms.scope)) return {.holder = {}, .word = *word};
@@ -88,7 +94,7 @@ LeaseBook::Verdict LeaseBook::grant(Instant now, Shelf& shelf, const NodeId& ask
     // Without progress it runs out, and is the stalled one's only until somebody else asks.
     const Instant until = its_own && terms.stalled ? before.until : now + lifetime(terms);
     if (at != shelf.end() || has_room_for_lease(now)) {
-        shelf[subject] = {asker, until, terms, its_own || terms.holds, now};
+        shelf[subject] = {asker, until, terms, its_own || terms.holds, now, its_own && before.succeeds};
     }
     return {asker, terms.fence};
 }

@@ -22,6 +22,7 @@ class LeaseBook {
         bool covered = false;  // of a range: the holder has it, or is about to, by its lease in order
         Word word = {};
         ChunkIndex first = 0;  // of another holder, to one that thinks it holds the lease
+        bool succeeds = false;  // likewise: see wire::LeaseReply
     };
     /// Who may fetch it from now on, or why nobody has to. A full book grants without keeping it: others may then, too.
     [[nodiscard]] Verdict judge(Instant now, const NodeId& asker, const Digest& subject, Terms terms);
@@ -44,7 +45,7 @@ class LeaseBook {
         Terms terms;            // its fence stays when it has ended: the next one is higher
         bool renewed = false;   // the holder asks again and again
         Instant asked{};        // last
-        bool succeeds = false;  // it was yielded to this holder, by one that is ahead
+        bool succeeds = false;  // it was yielded to this holder, or won by it, from one that is ahead
     };
     struct Said {
         wire::Told told = wire::Told::nothing;
@@ -58,6 +59,8 @@ class LeaseBook {
     [[nodiscard]] bool hangs(Instant now, const Lease& lease, const Terms& terms) const;
     /// By its own word and that of the node that asks with `terms`: what it fetches gets to no other.
     [[nodiscard]] static bool yields(const Lease& lease, const Terms& terms);
+    /// By the word of the node that asks with `terms` alone: its holder loses nothing before that one gets on.
+    [[nodiscard]] static bool is_outpaced(const Lease& lease, const Terms& terms);
     [[nodiscard]] std::optional<Word> word_for(Instant now, const Digest& subject, wire::LeaseScope scope) const;
     [[nodiscard]] Verdict grant(Instant now, Shelf& shelf, const NodeId& asker, const Digest& subject, Terms terms);
     [[nodiscard]] bool has_room_for_lease(Instant now);

@@ -49,6 +49,7 @@ wire::LeaseReply Leases::answer(Instant now, const NodeId& asker, const wire::Le
     reply.fence = verdict.fence;
     reply.covered = verdict.covered;
     reply.first = verdict.first;
+    reply.succeeds = verdict.succeeds;
     return reply;
 }
 
@@ -69,7 +70,8 @@ LeaseSaid Leases::said(const Question& question, const wire::LeaseReply& reply) 
             reply.fence,
             reply.covered,
             question.by_deputy,
-            reply.first};
+            reply.first,
+            reply.succeeds};
 }
 
 void Leases::give_back(Instant now, const Digest& subject, const Terms& terms, Word word, Outbox& out) {

@@ -105,6 +105,7 @@ struct LeaseSaid {
     bool covered = false;     // of a range: the fetcher has it, or is about to
     bool by_deputy = false;   // an owner of higher rank did not answer in time, and may say otherwise
     ChunkIndex first = 0;     // see wire::LeaseReply
+    bool succeeds = false;    // likewise
 };
 
 using Action = std::variant<Send, Found, LookupFailed, LeaseSaid>;

@@ -6,7 +6,7 @@ node_core_lib = static_library(
   'downloads/beside.cc', 'downloads/downloads.cc', 'downloads/files.cc', 'downloads/first_hand.cc',
   'downloads/first_hand_pull.cc', 'downloads/intake.cc', 'downloads/outside_fetch.cc',
   'downloads/passage.cc', 'downloads/passing.cc', 'downloads/readers.cc', 'downloads/shared_rates.cc',
-  'downloads/slow_members.cc', 'downloads/trials.cc',
+  'downloads/slow_fetcher.cc', 'downloads/slow_members.cc', 'downloads/trials.cc',
   'gc/gc.cc', 'gc/ledger.cc', 'gc/touches.cc',
   'homes/handoff.cc', 'homes/homes.cc', 'homes/look_over.cc',
   'mirror/stretches.cc', 'mirror/wide_fetch.cc',

@@ -95,6 +95,8 @@ DownloadView Download::explain(Instant now) const {
             told.chunks = neighbour->has.set_count();
             told.complete = neighbour->complete;
             told.neighbour = true;
+            told.ahead = neighbour->has.count_beyond(have_);
+            told.far = neighbour->far;
         }
         if (peer.said == Said::busy) told.busy_ago = now - peer.busy_at;
         told.asked = static_cast<std::size_t>(std::ranges::count_if(

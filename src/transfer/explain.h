@@ -46,6 +46,8 @@ struct PeerView {
     Duration chunk_takes{};    // from request to last byte, of late and of any blob; 0 before the first
     Duration busy_ago{};       // with Said::busy: since it said so
     bool neighbour = false;
+    std::uint64_t ahead = 0;   // of its chunks, those that this node lacks
+    bool far = false;          // a neighbour in another zone
 };
 
 /// Of the chunks that readers wait for, the first; else the one asked for longest ago, or the first that is missing.

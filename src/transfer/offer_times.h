@@ -1,6 +1,6 @@
 // How long each node took over its last offer, from the offer until it had the chunk. Of all blobs together, or each
-// layer of an image would have to find the slow nodes anew; but chunks of unlike sizes are not compared, since on a fast
-// link a small one takes little more than its round trips. A value.
+// layer of an image would have to find the slow nodes anew; but chunks of unlike sizes are not compared, since on a
+// fast link a small one takes little more than its round trips. A value.
 #pragma once
 
 #include <cstdint>

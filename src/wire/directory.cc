@@ -130,6 +130,7 @@ struct DirectoryWriter {
         if (terms.end != 0) map.put(12, std::uint64_t{terms.end});
         if (terms.unserved) map.put_bool(13, true);
         if (terms.yields_at) map.put(14, std::uint64_t{*terms.yields_at});
+        if (terms.quicker) map.put_bool(15, true);
     }
     void operator()(const LeaseReply& m) {
         type = kLeaseReply;
@@ -140,6 +141,7 @@ struct DirectoryWriter {
         if (m.fence != 0) map.put(6, m.fence);
         if (m.covered) map.put_bool(7, true);
         if (m.first != 0) map.put(8, std::uint64_t{m.first});
+        if (m.succeeds) map.put_bool(9, true);
     }
     void put_told(Told told, std::uint64_t for_ms) {
         if (told != Told::nothing) map.put(3, static_cast<std::uint64_t>(told)).put(4, for_ms);
@@ -162,6 +164,7 @@ LeaseAsk read_lease_ask(MapReader& in) {
     m.terms = {{in.number(6), in.number(7)}, in.number(8, 0, kFenceMax), in.boolean(9), in.boolean(10), chunk(11),
                chunk(12), in.boolean(13)};
     if (in.has(14)) m.terms.yields_at = chunk(14);
+    m.terms.quicker = in.boolean(15);
     if (m.terms.is_range() && m.terms.first >= m.terms.end) in.reject("a range without a chunk");
     return m;
 }
@@ -173,6 +176,7 @@ LeaseReply read_lease_reply(MapReader& in) {
     m.fence = in.number(6, 0, kFenceMax);
     m.covered = in.boolean(7);
     m.first = static_cast<ChunkIndex>(in.number(8, 0, kLeaseChunksMax));
+    m.succeeds = in.boolean(9);
     return m;
 }
 

@@ -159,6 +159,7 @@ struct LeaseTerms {
     bool unserved = false;    // no chunk comes from who has `fence`, and the asker would fetch them itself
     /// With `holds`: no node takes its chunks. One that is `unserved`, and whose `first` is no less, gets the lease.
     std::optional<ChunkIndex> yields_at = {};
+    bool quicker = false;  // the uplink of who has `fence` holds all up, and the asker's would not: it gets the lease
     [[nodiscard]] bool is_range() const { return end != 0; }
     bool operator==(const LeaseTerms&) const = default;
 };
@@ -186,6 +187,7 @@ struct LeaseReply {
     std::uint64_t fence = 0;        // of the holder's lease: higher than that of each one before it
     bool covered = false;           // of a range: the holder has it, or is about to, by its lease in order
     ChunkIndex first = 0;           // that the holder has yet to fetch, by its last word; told to other holders
+    bool succeeds = false;          // likewise: it has the lease of one that is to fetch until this one gets on
     bool operator==(const LeaseReply&) const = default;
 };
 

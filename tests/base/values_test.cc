@@ -106,6 +106,7 @@ TEST_CASE("two maps of one blob are compared word by word") {
         CHECK(theirs.first_common(mine) == count);
         theirs.set(count - 1);
         CHECK(theirs.has_beyond(mine));
+        CHECK(ChunkMap(count, true).count_beyond(theirs) == count - 1);
         CHECK(theirs.first_common(mine) == count);
         mine.set(count - 1);
         CHECK_FALSE(theirs.has_beyond(mine));

@@ -177,6 +177,23 @@ TEST_CASE("a fetcher whose chunks get to nobody loses its lease when two say so:
     }
 }
 
+TEST_CASE("the first node that finds a fetcher too slow gets its lease, and that one is told to go on for now") {
+    Owner owner;
+    const std::uint64_t fence = owner.ask(1).fence;
+    const Terms quicker{.fence = fence, .first = 5, .quicker = true};
+    const Terms slow{.fence = fence, .holds = true, .first = 20};
+    CHECK_FALSE(owner.grants(2, quicker));  // it has not begun, or has ended
+    CHECK(owner.grants(1, slow));
+    CHECK(owner.grants(2, quicker));
+    CHECK_FALSE(owner.grants(3, quicker));
+    CHECK(owner.ask(1, slow).succeeds);
+    CHECK(owner.grants(2, {.fence = fence + 1, .holds = true, .first = 5}));
+    CHECK(owner.ask(1, slow).succeeds);
+    // Not of a lease that went to another for a higher fence.
+    CHECK(owner.grants(3, {.fence = fence + 2, .holds = true}));
+    CHECK_FALSE(owner.ask(1, slow).succeeds);
+}
+
 TEST_CASE("to be unserved is no right against a fetcher that a new owner has yet to hear of") {
     Owner owner;
     CHECK(owner.grants(2, {.fence = 1, .unserved = true}));

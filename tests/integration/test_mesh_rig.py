@@ -107,6 +107,15 @@ def test_two_zones_with_one_link_between_them():
     check(1 <= there < 2, f"about once, and not once for each of four nodes: {said}")
 
 
+def test_a_node_with_a_slow_link_leaves_the_registry_to_a_quick_one():
+    """All went at its pace, four times the bound."""
+    rig = start("--rate", "80", "--size", "24", "--slow-nodes", "1", "--registry")
+    said = rig.communicate(timeout=120 * PATIENCE)[0]
+    equal(rig.returncode, 0, said)
+    check("2 GET ended" in said and "slow nodes" in said, said)
+    check(float(re.search(r"^fastreg(?: +\S+){3} +(\S+)", said, re.M)[1]) < 1.5, f"the slow one has stopped: {said}")
+
+
 def test_the_profile_accounts_for_the_time_of_each_node():
     """From its own beginning, which for some is later."""
     rig = start("--rate", "20", "--size", "6", "--stagger", "0.5", "--profile")

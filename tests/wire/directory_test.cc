@@ -49,6 +49,8 @@ TEST_CASE("every directory message survives the wire") {
         LeaseAsk{.request = 14, .subject = digest("a"), .terms = {{UINT64_MAX, 7}, kFenceMax, true, true, 3, 262'144}},
         LeaseAsk{.request = 15, .subject = digest("a"), .terms = {.unserved = true}},
         LeaseAsk{.request = 16, .subject = digest("a"), .terms = {.holds = true, .yields_at = 0}},
+        LeaseAsk{.request = 17, .subject = digest("a"), .terms = {.quicker = true}},
+        LeaseReply{.request = 17, .subject = digest("a"), .holder = node(4), .succeeds = true},
         LeaseReply{.request = 16, .subject = digest("a"), .holder = node(4), .first = 262'144},
         LeaseReply{.request = 14, .subject = digest("a"), .holder = node(4), .fence = kFenceMax, .covered = true},
     };

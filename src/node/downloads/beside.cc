@@ -1,5 +1,6 @@
 // A blob that members have whole, and a registry as well: when that is asked beside them, and when it is let go again.
-// The rules are those of slow_members.h.
+// The rules are those of slow_members.h. And one that another node fetches there: when this one does in its place, by
+// those of slow_fetcher.h.
 #include <algorithm>
 #include <utility>
 
@@ -23,7 +24,10 @@ std::uint64_t bytes_left(const transfer::DownloadView& pull) {
 void Downloads::watch_members(const Digest& digest) {
     Download* const download = find(digest);
     if (download == nullptr || !first_hand_.has_registry(digest)) return;
-    if (!download->beside) download->beside = Beside{};
+    if (!download->beside) {
+        download->beside = Beside{};
+        download->comes_since = Instant::never();
+    }
     next_look_ = std::min(next_look_, parts_.now() + Intake::kLookEvery);
 }
 
@@ -44,27 +48,33 @@ void Downloads::look_beside(Instant now) {
     std::vector<std::pair<Digest, transfer::DownloadView>> pulls;
     std::uint64_t under_way = 0;
     std::uint64_t left = 0;
+    std::uint64_t left_at_fetchers = 0;
     std::size_t landed = 0;
     std::size_t tried = 0;
     bool settled = false;
     for (auto& [digest, download] : downloads_) {
         // What passes through comes as fast as its client takes it.
-        if (!download.beside || download.passing || download.finishing) continue;
+        if (download.passing || download.finishing || (!download.beside && !first_hand_.asks(digest))) continue;
         auto pull = parts_.transfer.explain(now, digest);
         if (!pull) continue;
-        Instant& comes_since = download.beside->comes_since;
-        if (pull->came + pull->under_way > 0) comes_since = std::min(comes_since, now);
-        settled = settled || comes_since <= now - Intake::kWindow;
+        if (pull->came + pull->under_way > 0) download.comes_since = std::min(download.comes_since, now);
         under_way += pull->under_way;
         landed += pull->landed;
-        if (download.beside->pace_before && first_hand_.asks(digest)) ++tried;
-        left += bytes_left(*pull);
+        if (download.beside) {
+            settled = settled || download.comes_since <= now - Intake::kWindow;
+            if (download.beside->pace_before && first_hand_.asks(digest)) ++tried;
+            left += bytes_left(*pull);
+        } else if (first_hand_.fetcher_of(digest)) {
+            left_at_fetchers += bytes_left(*pull);
+        }
         pulls.emplace_back(digest, std::move(*pull));
     }
     next_look_ = pulls.empty() ? Instant::never() : now + Intake::kLookEvery;
     if (landed >= kDiskBehind) intake_.on_held_up();
     const auto pace = intake_.look(now, under_way);
-    if (!pace || !settled) return;
+    if (!pace) return;
+    for (const auto& [digest, pull] : pulls) look_at_fetcher(digest, pull, *pace, left_at_fetchers);
+    if (!settled) return;
     for (const auto& [digest, pull] : pulls) {
         Download* const download = find(digest);
         if (download == nullptr || !download->beside) continue;
@@ -84,6 +94,20 @@ void Downloads::look_beside(Instant now) {
         ++tried;
         first_hand_.stop_following(digest);
         first_hand_.ask_beside(digest, download->partial);
+    }
+}
+
+void Downloads::look_at_fetcher(const Digest& digest, const transfer::DownloadView& pull, const Pace& pace,
+                                std::uint64_t left) {
+    Download& download = downloads_.at(digest);
+    const auto fetcher = first_hand_.fetcher_of(digest);
+    if (download.beside || !fetcher || download.comes_since > parts_.now() - Intake::kWindow) return;
+    double limit = first_hand_.speed_of(digest).limit;
+    if (const auto& sending = parts_.options.sending; sending && sending->limited()) {
+        limit = std::min(limit, static_cast<double>(sending->rate()));
+    }
+    if (download.slow_fetcher.should_take_over(parts_.now(), {pull, *fetcher, pace, left, limit})) {
+        first_hand_.take_over(digest);
     }
 }
 

@@ -331,7 +331,8 @@ void Downloads::on_wrong_hint(const transfer::WrongHint& hint) {
 void Downloads::fetch_first_hand(const Digest& digest) {
     const auto at = downloads_.find(digest);
     if (at == downloads_.end() || at->second.finishing) return;
-    at->second.beside.reset();
+    if (std::exchange(at->second.beside, std::nullopt)) at->second.comes_since = Instant::never();
+    if (first_hand_.has_registry(digest)) next_look_ = std::min(next_look_, parts_.now() + Intake::kLookEvery);
     const bool passes = at->second.passing;
     first_hand_.nobody_has(digest, passes ? nullptr : at->second.partial, passes);
 }

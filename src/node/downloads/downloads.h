@@ -15,6 +15,7 @@
 #include "node/core/parts.h"
 #include "node/downloads/first_hand.h"
 #include "node/downloads/intake.h"
+#include "node/downloads/slow_fetcher.h"
 
 namespace fastreg::node {
 
@@ -144,7 +145,6 @@ class Downloads {
   private:
     /// Of a blob that members have whole, and a registry as well.
     struct Beside {
-        Instant comes_since = Instant::never();
         // Bytes a second of this node, from when it turned to the registry, or to the node that fetches there.
         std::optional<double> pace_before;  // until it is known whether that helps
         std::optional<double> best_since;
@@ -163,6 +163,8 @@ class Downloads {
         Instant moved;  // the last chunk
         directory::LookupId lookup = 0;
         std::optional<Beside> beside;
+        SlowFetcher slow_fetcher;
+        Instant comes_since = Instant::never();  // from members that are looked at: a whole copy, or a fetcher
         bool passing = false;  // `partial` is in memory, and holds what the streams need
         std::shared_ptr<store::File> left_on_disk;  // meanwhile: what it had before, for peers
         bool asking_room = false;
@@ -211,6 +213,9 @@ class Downloads {
     /// The directory names such a one. `known_silent`: each of them has left requests for another blob unanswered.
     void found_at_members(const Digest& digest, bool known_silent);
     void look_beside(Instant now);
+    /// `left`: bytes of all blobs that other nodes fetch for this one.
+    void look_at_fetcher(const Digest& digest, const transfer::DownloadView& pull, const Pace& pace,
+                         std::uint64_t left);
     void judge_beside(const Digest& digest, Beside& beside, const Pace& pace);
 
     // downloads/trials.cc
@@ -272,7 +277,7 @@ class Downloads {
     FirstHand first_hand_;
     std::map<Digest, Download> downloads_;
     Intake intake_;
-    Instant next_look_ = Instant::never();  // beside members
+    Instant next_look_ = Instant::never();  // at the pace of members
     std::map<Digest, std::vector<OnVerified>> verifying_;
     Recent<Digest, Instant> doubted_{1024};
     Recent<Digest, Instant> suspected_{1024};

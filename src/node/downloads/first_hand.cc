@@ -142,7 +142,9 @@ void FirstHand::ask_lease(const Digest& digest, Pull& pull) {
     pull.wake = Instant::never();
     const directory::LookupId id = next_ask_++;
     asked_.emplace(id, digest);
-    pull.terms.first = pull.partial ? pull.partial->map().first_missing() : 0;
+    if (!pull.terms.holds || !pull.unproven) pull.terms.first = pull.partial ? pull.partial->map().first_missing() : 0;
+    pull.terms.quicker = std::exchange(pull.is_quicker, false);
+    if (!pull.terms.holds) pull.unproven = pull.terms.quicker;
     const bool got_on = pull.take_progress() || pull.aside || pull.look_at_members != Instant::never();
     if (!pull.terms.holds && is_ahead(digest, pull.fetcher)) pull.owed = std::min(pull.owed, parts_.now());
     const bool mute = follows_mute(digest, pull);
@@ -390,6 +392,14 @@ void FirstHand::moves(const Digest& digest) {
     if (const auto at = pulls_.find(digest); at != pulls_.end()) at->second->has_moved();
 }
 
+void FirstHand::take_over(const Digest& digest) {
+    const auto at = pulls_.find(digest);
+    if (at == pulls_.end() || at->second->granted || !at->second->would_fetch_for_all()) return;
+    log::info("upstream.take_over", {{"digest", digest.brief()}, {"from", at->second->fetcher.brief()}});
+    at->second->is_quicker = true;
+    if (at->second->wake != Instant::never()) at->second->wake = parts_.now();
+}
+
 void FirstHand::taken(const Digest& digest) {
     if (const auto at = pulls_.find(digest); at != pulls_.end()) at->second->uptake.on_taken(parts_.now());
 }
@@ -573,7 +583,7 @@ void FirstHand::on_deadline(Instant now) {
         }
         pull.stop_if_caught_up();
         const ChunkIndex here = pull.partial ? pull.partial->map().set_count() : 0;
-        const bool follows = !pull.granted && !pull.accuses && !pull.was_refused_beside();
+        const bool follows = !pull.granted && !pull.accuses && !pull.is_quicker && !pull.was_refused_beside();
         if (follows && here > pull.seen) {  // it comes from the one that fetches
             pull.seen = here;
             pull.has_moved();

@@ -58,6 +58,8 @@ class FirstHand {
     void taken(const Digest& digest);
     /// A chunk of it came, from wherever.
     void came(const Digest& digest);
+    /// The node that fetches it for all is slow, and this one would not be (slow_fetcher.h): it asks for the lease.
+    void take_over(const Digest& digest);
     /// It has ended, well or not.
     void over(const Digest& digest, bool complete);
 

@@ -116,6 +116,7 @@ void FirstHand::Pull::set_aside() {
 void FirstHand::Pull::on_chunk(ChunkIndex chunk) {
     has_moved();
     ++fetched_;
+    unproven = false;
     if (first_ == Instant::never()) {
         first_ = last_ = moved;
     } else if (!handed_over) {  // its pauses are not the registry's
@@ -195,6 +196,7 @@ std::optional<ChunkIndex> FirstHand::Pull::yields_at() {
 }
 
 bool FirstHand::Pull::waits_to_hand_over(const directory::LeaseSaid& said) {
+    offered_ |= said.succeeds;
     if (!offered_ || !fetching() || owner_.is_ahead(digest_, said.fetcher)) return false;
     if (successor.node != said.fetcher) successor = {said.fetcher, said.first, parts_.now()};
     return said.first <= successor.first || !has_answered(said.fetcher);

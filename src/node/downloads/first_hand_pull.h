@@ -38,8 +38,8 @@ class FirstHand::Pull final : public OutsideFetch {
     [[nodiscard]] bool would_fetch_for_all() const { return partial && !passes && !beside && !aside; }
     /// Asked with each renewal; see uptake.h.
     [[nodiscard]] std::optional<ChunkIndex> yields_at();
-    /// It may have yielded to the node that an owner names, which has yet to get on, or to answer: the
-    /// registry may refuse it, or its links be broken.
+    /// It may have yielded to the node that an owner names, or been too slow for it; and that one has yet to get on, or
+    /// to answer: the registry may refuse it, or its links be broken.
     [[nodiscard]] bool waits_to_hand_over(const directory::LeaseSaid& said);
     /// Its owner has renewed it: what this node offered before that was not taken up.
     void keep_lease() { offered_ = terms.yields_at.has_value(); }
@@ -78,6 +78,11 @@ class FirstHand::Pull final : public OutsideFetch {
     Instant owed = Instant::never();
     /// `fetcher` was silent, and the directory has yet to hear it.
     bool accuses = false;
+    /// Or slow.
+    bool is_quicker = false;
+    /// It asks for the lease of a slow fetcher, or has it, and has had no chunk of the registry since. That one takes
+    /// a higher `first` for the sign to stop, so the chunks that it still gives must not raise it.
+    bool unproven = false;
     /// The registry counts as a source that may yet give something, unless it refused since the last chunk: then the
     /// pull ends when no member gives more either.
     void count_registry();

@@ -109,6 +109,46 @@ TEST_CASE_FIXTURE(Yielding, "a fetcher that has yielded goes on until it sees it
     CHECK_FALSE(ended);
 }
 
+TEST_CASE_FIXTURE(Yielding, "a fetcher that another finds too slow goes on until that one gets on") {
+    other_is_neighbour();
+    fetch_for(600ms);
+    other_says({.fence = 1, .first = 1, .quicker = true});
+    fetch_for(400ms);
+    other_says({.fence = 2, .holds = true, .first = 1});
+    fetch_for(400ms);
+    REQUIRE(origin.receiver != nullptr);
+    other_says({.fence = 2, .holds = true, .first = 2});
+    fetch_for(400ms);
+    CHECK(origin.receiver == nullptr);
+    CHECK_FALSE(ended);
+}
+
+TEST_CASE_FIXTURE(LeaseStory, "who takes over from a slow fetcher has not got on by that one's chunks") {
+    // The slow one would stop, and all wait for a node that the registry does not answer.
+    const Digest own = owned_here();
+    const auto other_renews = [&] {
+        net.sent.clear();
+        const wire::LeaseAsk ask{.request = 1, .subject = own, .terms = {.fence = 1, .holds = true, .first = 9}};
+        core.on_frame(peer(9), wire::Purpose::directory, wire::encode(ask));
+        return std::get<wire::LeaseReply>(wire::decode_directory(net.sent.at(0).second).value());
+    };
+    other_renews();
+    want(own, blob.size());
+    pass(500ms);
+    REQUIRE(origin.offsets.empty());
+    core.downloads().first_hand().take_over(own);
+    pass(100ms);
+    REQUIRE(origin.offsets.size() == 1);
+
+    member_gives_chunk(own);
+    pass(400ms);
+    CHECK(other_renews().succeeds);
+    CHECK(other_renews().first == 0);
+    (void)origin.receiver->on_bytes(ByteView(blob).first(2 * kChunkSizeMin));
+    pass(400ms);
+    CHECK(other_renews().first == 2);
+}
+
 TEST_CASE_FIXTURE(Yielding, "a successor that does not catch up is waited for 5 s, and there is no second one") {
     hand_over();
     for (int second = 0; second < 6; ++second) {
