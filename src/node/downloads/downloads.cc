@@ -214,8 +214,9 @@ void Downloads::on_fetch_end(NodeId from, RequestId request, const transfer::Chu
 bool Downloads::tell_late_chunk(const NodeId& from, const Digest& digest, ChunkIndex chunk,
                                 const transfer::ChunkEnd& end) {
     const auto at = downloads_.find(digest);
-    if (at == downloads_.end() || !at->second.partial || !at->second.partial->map().has(chunk)) return false;
-    if (at->second.memory) return false;  // unverify() would fail all its readers
+    if (at == downloads_.end() || at->second.memory) return false;  // unverify() would fail all readers of memory
+    if (!at->second.partial) at->second.late.push_back({from, chunk, end});
+    if (!at->second.partial || !at->second.partial->map().has(chunk)) return false;
     const store::Partial& partial = *at->second.partial;
     const ByteView end_link = partial.grid().is_last(chunk) ? ByteView{} : partial.link_before(chunk + 1);
     const transfer::LateChunk late{chunk, partial.link_before(chunk), end_link, end};
@@ -244,22 +245,29 @@ void Downloads::revoke(const Digest& digest, Download& download) {
     const auto partial = std::exchange(download.partial, nullptr);
     ChunkMap wrong(partial->grid().count());
     for (const ChunkIndex chunk : std::exchange(download.wrong, {})) wrong.set(chunk);
+    first_hand_.revoked(digest);
     parts_.store.revoke(partial, wrong, [this, digest](Result<std::shared_ptr<store::Partial>> kept) {
-        const auto at = downloads_.find(digest);
-        if (at == downloads_.end()) return;
+        if (find(digest) == nullptr) return;
         if (kept) {
-            at->second.partial = std::move(*kept);
-            first_hand_.opened(digest, at->second.partial);
-            if (Download* on = find(digest); on != nullptr && !on->wrong.empty()) revoke(digest, *on);
-            if (Download* on = find(digest); on != nullptr && on->land_kept) {
-                land_kept(*std::exchange(on->land_kept, {}), *on);
-            }
+            on_revoked(digest, std::move(*kept));
         } else {
             parts_.transfer.cancel(parts_.now(), digest, parts_.transfer_out);
             fail_all(digest, kept.error());
         }
         parts_.drain();
     });
+}
+
+/// No fetch goes on behind the chunks of the new file while some of those are to go as well.
+void Downloads::on_revoked(const Digest& digest, std::shared_ptr<store::Partial> kept) {
+    Download& download = downloads_.at(digest);
+    download.partial = kept;
+    if (!download.wrong.empty()) return revoke(digest, download);
+    for (const auto& [from, chunk, end] : std::exchange(download.late, {})) tell_late_chunk(from, digest, chunk, end);
+    parts_.drain();
+    if (const Download* on = find(digest); on == nullptr || on->partial != kept) return;
+    first_hand_.opened(digest, std::move(kept));
+    if (Download* on = find(digest); on != nullptr && on->land_kept) land_kept(*std::exchange(on->land_kept, {}), *on);
 }
 
 void Downloads::look_up(const transfer::LookUp& action) {

@@ -149,12 +149,19 @@ class Downloads {
         std::optional<double> pace_before;  // until it is known whether that helps
         std::optional<double> best_since;
     };
+    /// See Transfer::on_late_chunk().
+    struct LateChunk {
+        NodeId from;
+        ChunkIndex chunk = 0;
+        transfer::ChunkEnd end;
+    };
     struct Download {
         std::optional<std::uint64_t> size;
         bool as_home = false;
         bool finishing = false;
         std::shared_ptr<store::Partial> partial;  // none while chunks of it are revoked
         std::vector<ChunkIndex> wrong;            // to be revoked next
+        std::vector<LateChunk> late;              // told of meanwhile, and looked at in the new file
         Block kept_trial;                         // the bytes of the last trial that held
         std::optional<transfer::FetchChunk> land_kept;  // waits for `partial`
         std::vector<std::pair<Ticket, Done>> waiters;
@@ -201,6 +208,7 @@ class Downloads {
     [[nodiscard]] Download* find(const Digest& digest);
     void refuse(const transfer::FetchChunk& action);
     void revoke(const Digest& digest, Download& download);
+    void on_revoked(const Digest& digest, std::shared_ptr<store::Partial> kept);
     void fail_all(const Digest& digest, const Error& error);
     void is_whole(const Digest& digest, const Result<std::shared_ptr<store::File>>& file);
     /// Nobody is known to have it whole.

@@ -373,8 +373,12 @@ void FirstHand::opened(const Digest& digest, std::shared_ptr<store::Partial> par
     const auto at = pulls_.find(digest);
     if (at == pulls_.end()) return;
     at->second->partial = std::move(partial);
-    at->second->passes = false;
+    at->second->passes = at->second->revoked = false;
     if (at->second->granted && !at->second->fetching()) at->second->begin();
+}
+
+void FirstHand::revoked(const Digest& digest) {
+    if (const auto at = pulls_.find(digest); at != pulls_.end()) at->second->revoked = true;
 }
 
 void FirstHand::passes(const Digest& digest) {

@@ -50,6 +50,8 @@ class FirstHand {
     void nobody_has(const Digest& digest, std::shared_ptr<store::Partial> partial, bool passes);
     /// Its partial file is there, or another one in its place.
     void opened(const Digest& digest, std::shared_ptr<store::Partial> partial);
+    /// That file has wrong chunks; opened() brings one without them.
+    void revoked(const Digest& digest);
     /// Its chunks have no place to land in any more: it passes through this node.
     void passes(const Digest& digest);
     /// A member gives of what passes through.

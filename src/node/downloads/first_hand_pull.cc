@@ -56,7 +56,7 @@ bool FirstHand::Pull::is_behind_in_image(const Pull& other) const {
 
 void FirstHand::Pull::begin() {
     stop();
-    if (aside) return;
+    if (aside || revoked) return;
     std::size_t in_node = 0;
     std::size_t in_image = 0;
     for (const auto& [digest, other] : owner_.pulls_) {

@@ -60,6 +60,7 @@ class FirstHand::Pull final : public OutsideFetch {
     bool granted = false;
     bool queued = false;  // for its turn
     bool passes = false;  // there is no room for it
+    bool revoked = false;  // chunks of `partial` are wrong, and no fetch begins behind them
     bool beside = false;  // members have it, and are slow
     bool aside = false;   // and the registry was no faster
     bool alone = false;   // what members gave was forged, or the registry lies: all of it comes from there
