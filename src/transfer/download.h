@@ -231,6 +231,8 @@ class Download {
     /// choices(), without those of other zones while near_first.h says so.
     [[nodiscard]] std::vector<Choice> choices_near_first(Instant now);
     void note_zone_of_chunk(Instant now, const Request& request);
+    /// One that was slow is not asked while others have room, so nothing else would show that it had only paused.
+    void time_near_copies_anew(Instant now);
     void share_with_zone(Instant now);
     /// What a chunk from the slowest neighbour in another zone took; zero before the first.
     [[nodiscard]] Duration crossing_time() const;

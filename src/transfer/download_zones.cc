@@ -51,11 +51,21 @@ std::vector<Download::Choice> Download::choices_near_first(Instant now) {
 }
 
 void Download::note_zone_of_chunk(Instant now, const Request& request) {
-    if (!context_.near(request.from)) return near_first_.on_far_chunk(now - request.sent);
     const bool more = std::ranges::any_of(requests_.all(), [&](const Request& other) {
         return other.at_peer && other.id != request.id && context_.near(other.from);
     });
-    near_first_.on_near_chunk(now, now - request.sent, more);
+    if (context_.near(request.from)) return near_first_.on_near_chunk(now, now - request.sent, more);
+    near_first_.on_far_chunk(now - request.sent);
+    if (!more) time_near_copies_anew(now);
+}
+
+void Download::time_near_copies_anew(Instant now) {
+    for (auto& [node, neighbour] : swarm_.all()) {
+        const Peer& peer = context_.peer(node);
+        if (neighbour.far || !neighbour.complete || peer.doubtful(now) || peer.service() == Duration{}) continue;
+        const bool passed_over = lags(node) || now >= near_first_.far_from();
+        if (passed_over && near_first_.time_anew(peer.idle(now), peer.service())) neighbour.was_stale = false;
+    }
 }
 
 void Download::share_with_zone(Instant now) {

@@ -20,6 +20,15 @@ class NearFirst {
         near_ = averaged(near_, took);
         owed_since_ = more ? now : Instant::never();
     }
+    /// A near copy whose chunks take `service` has not been asked for `idle`. True when it shall be, to be timed anew:
+    /// it may only have paused. Ever more seldom, for a slow one then has all requests for a moment.
+    [[nodiscard]] bool time_anew(Duration idle, Duration service) {
+        if (idle < service * anew_after_) return false;
+        anew_after_ = std::min(anew_after_ * kAnewAfter, kAnewAfterMax);
+        near_ = {};
+        owed_since_ = Instant::never();
+        return true;
+    }
     void on_far_asked(Instant now) { far_asked_ = now; }
     void on_far_chunk(Duration took) { far_ = averaged(far_, took); }
 
@@ -40,6 +49,8 @@ class NearFirst {
     static constexpr Duration kFirstProbe = 50ms;
     static constexpr Duration kProbeLost = 400ms;
     static constexpr int kProbesApart = 5;     // times the age of the download
+    static constexpr int kAnewAfter = 4;       // times a near chunk's time, and so many times the last wait
+    static constexpr int kAnewAfterMax = 256;
     static constexpr Duration kHiccup = 20ms;  // of a busy machine
 
     static Duration averaged(Duration mean, Duration took) {
@@ -49,6 +60,7 @@ class NearFirst {
     Instant began_ = Instant::never();
     Instant owed_since_ = Instant::never();  // a chunk, by the near nodes
     Instant far_asked_{};
+    int anew_after_ = kAnewAfter;
     Duration near_{}, far_{};  // what a chunk takes; zero before the first
 };
 

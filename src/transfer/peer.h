@@ -66,6 +66,8 @@ class Peer {
     void on_byte(Instant now);
     /// Nothing came, and it is not to blame for that: its silence begins anew, a probation goes on.
     void on_pause(Instant now);
+    /// Since its last request or byte; zero while something is outstanding.
+    [[nodiscard]] Duration idle(Instant now) const { return outstanding_ == 0 ? now - quiet_since_ : Duration{}; }
     /// Since when nothing came although something is outstanding; never() when nothing is.
     [[nodiscard]] Instant silent_since() const;
     /// Silent: until the next byte, one trial at a time, the first after `until_next_trial`.

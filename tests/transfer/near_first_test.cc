@@ -81,6 +81,32 @@ TEST_CASE("a node of another zone does not pass for near") {
     CHECK(std::ranges::count(rig.all<FetchChunk>(), node(1), &FetchChunk::from) < 20);
 }
 
+TEST_CASE("after one pause of the copy in the own zone the rest of the blob does not come from another") {
+    // It was the dearest source from then on, and so was never asked, and timed, again.
+    const auto limit = std::make_shared<Pacer>();
+    limit->set_rate(16 << 20);  // so that one source is enough
+    CoreRig rig(256, {.receiving = limit});
+    rig.core.on_member(rig.now, {.id = node(2), .zone = "other"}, rig.out);
+    rig.start();
+    for (const unsigned n : {1U, 2U}) rig.source(n);
+    const Instant pause = rig.now + 200ms;
+    std::vector<FetchChunk> open;
+    std::size_t crossed = 0;
+    while (rig.core.downloading(rig.digest)) {
+        rig.wait(1ms);
+        open.append_range(rig.all<FetchChunk>());
+        rig.out.clear();
+        const bool paused = rig.now >= pause && rig.now < pause + 100ms;
+        std::erase_if(open, [&](const FetchChunk& fetch) {
+            if (paused && fetch.from == node(1)) return false;
+            if (fetch.from != node(1)) ++crossed;
+            rig.arrive(fetch);
+            return true;
+        });
+    }
+    CHECK(crossed < 64);
+}
+
 TEST_CASE("the copy in the own zone holds up nobody") {
     BesideFullZone sim(4);
     sim.make_complete(3);
