@@ -35,14 +35,15 @@ void print_list(const char* name, const std::vector<double>& values, const char*
 }
 
 /// bench/spread_faults has them in words. "registry": node 0 gets the blob from one, at the speed of a link.
-constexpr std::string_view kConditions[] = {"slow",  "unequal", "deaths", "stops", "churn",   "full",
-                                            "liars", "fetcher", "zones",  "thin",  "registry"};
+constexpr std::string_view kConditions[] = {"slow", "unequal", "mixed",   "deaths", "stops", "churn",
+                                            "full", "liars",   "fetcher", "zones",  "thin",  "registry"};
 using Conditions = std::set<std::string_view>;
 
 /// What is wrong with this node under these conditions; `after`: some time between the start and the end.
 Fault fault_of(const Conditions& conditions, std::size_t node, Instant start, Duration after) {
     Fault fault;
     if (conditions.contains("unequal")) fault.uplink = node % 2 == 0 ? 0.5 : 1.5;
+    if (conditions.contains("mixed") && node % 3 == 0) fault.uplink = fault.downlink = 0.25;
     if (conditions.contains("slow") && node % 100 == 50) fault.uplink = 0.01;
     if ((conditions.contains("deaths") || conditions.contains("churn")) && node % 4 == 0) fault.dies = start + after;
     if (conditions.contains("churn") && node % 4 == 1) fault.late = after;
