@@ -1,6 +1,7 @@
 #include "transfer/offer_turn.h"
 
 #include <algorithm>
+#include <ranges>
 #include <vector>
 
 namespace fastreg::transfer {
@@ -47,9 +48,8 @@ OfferTurn::OfferTurn(std::size_t places, std::span<const Node> nodes, bool slow_
 }
 
 void OfferTurn::share_out(std::size_t places, std::span<const Node> nodes) {
-    for (const Node& node : nodes) {
-        if (relays(node)) slow_takers_.on_taker(node.took);
-    }
+    slow_takers_ = SlowTakers(nodes | std::views::filter(relays) | std::views::transform(&Node::took) |
+                              std::ranges::to<std::vector>());
     const std::size_t all = std::max<std::size_t>(1, nodes.size());
     const std::size_t quick = count_relays(nodes, slow_takers_);
     // Rounded up: a place that is left over would go to one that keeps its chunks.

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <algorithm>
+#include <vector>
 
 #include "base/instant.h"
 
@@ -11,24 +12,30 @@ namespace fastreg::transfer {
 
 class SlowTakers {
   public:
-    /// A node that takes offers and passes them on. `took`: its last one (offer_times.h).
-    void on_taker(Duration took) {
-        if (took.count() == 0) return;
-        second_ = std::min(second_, std::max(quickest_, took));
-        quickest_ = std::min(quickest_, took);
+    /// None is slow.
+    SlowTakers() = default;
+    /// `took`: the last offers (offer_times.h) of the nodes that take offers and pass them on.
+    explicit SlowTakers(std::vector<Duration> took) {
+        std::erase(took, Duration{});
+        if (took.size() < kQuickLeast) return;
+        const std::size_t quick = std::max(kQuickLeast, took.size() / kQuickOneIn);
+        const auto last_quick = took.begin() + static_cast<std::ptrdiff_t>(quick - 1);
+        std::ranges::nth_element(took, last_quick);
+        slow_from_ = *last_quick * kSlower;
     }
 
-    /// An offer that takes longer is at a slow node. The most until two were timed: one alone could pass the first
-    /// copies on to slow nodes only, and may have lied about its time.
-    [[nodiscard]] Duration slow_from() const { return second_ == Duration::max() ? second_ : second_ * kSlower; }
-    [[nodiscard]] bool is_slow(Duration took) const { return took > slow_from(); }
+    /// An offer that takes longer is at a slow node.
+    [[nodiscard]] Duration slow_from() const { return slow_from_; }
+    [[nodiscard]] bool is_slow(Duration took) const { return took > slow_from_; }
 
   private:
-    /// Than the second quickest. Among equal nodes some pass for slow by that, which costs nothing while a few do not.
+    /// Than the quick. Among equal nodes some pass for slow by that, which costs nothing while others do not.
     static constexpr int kSlower = 2;
+    static constexpr std::size_t kQuickLeast = 2;  // one alone could pass its chunks on to slow nodes only
+    /// Liars that fetch nothing else are quick, and can vouch for each other: a few must not get all first copies.
+    static constexpr std::size_t kQuickOneIn = 5;
 
-    Duration quickest_ = Duration::max();
-    Duration second_ = Duration::max();
+    Duration slow_from_ = Duration::max();
 };
 
 }  // namespace fastreg::transfer

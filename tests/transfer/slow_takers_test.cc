@@ -42,17 +42,19 @@ struct MixedSwarm {
 }  // namespace
 
 TEST_CASE("a taker is slow at over twice the time of the second quickest") {
-    SlowTakers takers;
-    for (const Duration took : {30ms, 0ms, 90ms, 10ms}) takers.on_taker(took);
+    const SlowTakers takers({30ms, 0ms, 90ms, 10ms});
     CHECK_FALSE(takers.is_slow(60ms));
     CHECK(takers.is_slow(61ms));
     CHECK_FALSE(takers.is_slow({}));  // not timed yet
 }
 
-TEST_CASE("one taker alone makes no other slow, however quick it says that it was") {
-    SlowTakers takers;
-    takers.on_taker(1us);
-    CHECK_FALSE(takers.is_slow(1h));
+TEST_CASE("one taker makes no other slow, however quick it says that it was; nor do less than a fifth of them") {
+    CHECK_FALSE(SlowTakers({1us, 0ms}).is_slow(1h));
+    std::vector<Duration> took(50, 100ms);
+    std::fill_n(took.begin(), 9, 1us);
+    CHECK_FALSE(SlowTakers(took).is_slow(100ms));
+    took[9] = 40ms;
+    CHECK(SlowTakers(took).is_slow(100ms));
 }
 
 TEST_CASE("half of the nodes have slower links: the others are about as quick as among themselves") {
@@ -74,12 +76,16 @@ TEST_CASE("the same behind a quick node that fetches from a registry, with three
 }
 
 TEST_CASE("the slow nodes lose little when the only quick ones pass nothing on, or die") {
-    MixedSwarm swarm(14, 0.25);
-    SUBCASE("mute") { swarm.sim.fault(15).silent = swarm.sim.fault(16).silent = true; }
-    SUBCASE("both die") { swarm.sim.fault(15).dies = swarm.sim.fault(16).dies = swarm.sim.now() + 1s; }
-    SUBCASE("one dies") { swarm.sim.fault(16).dies = swarm.sim.now() + 1s; }
+    MixedSwarm swarm(12, 0.25);
+    const auto befalls = [&](std::size_t count, const auto& fault) {
+        for (std::size_t n = 16; n > 16 - count; --n) fault(swarm.sim.fault(n));
+    };
+    const auto dies = [&](Fault& fault) { fault.dies = swarm.sim.now() + 1s; };
+    SUBCASE("all four are mute") { befalls(4, [](Fault& fault) { fault.silent = true; }); }
+    SUBCASE("they die") { befalls(4, dies); }
+    SUBCASE("all but one do") { befalls(3, dies); }
     swarm.run();
-    CHECK(swarm.last_slow < 1.1);
+    CHECK(swarm.last_slow < 1.2);  // with a quarter mute it is 1.14 without the rule, too
 }
 
 }  // namespace fastreg::transfer
