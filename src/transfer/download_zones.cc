@@ -62,7 +62,8 @@ void Download::note_zone_of_chunk(Instant now, const Request& request) {
 void Download::time_near_copies_anew(Instant now) {
     for (auto& [node, neighbour] : swarm_.all()) {
         const Peer& peer = context_.peer(node);
-        if (neighbour.far || !neighbour.complete || peer.doubtful(now) || peer.service() == Duration{}) continue;
+        if (neighbour.far || !neighbour.complete || neighbour.offering || peer.service() == Duration{}) continue;
+        if (peer.doubtful(now) || !peer.usable(now)) continue;
         const bool passed_over = lags(node) || now >= near_first_.far_from();
         if (passed_over && near_first_.time_anew(peer.idle(now), peer.service())) neighbour.was_stale = false;
     }
