@@ -96,6 +96,7 @@ DownloadView Download::explain(Instant now) const {
             told.complete = neighbour->complete;
             told.neighbour = true;
             told.ahead = neighbour->has.count_beyond(have_);
+            told.downloaded = neighbour->downloaded;
             told.far = neighbour->far;
         }
         if (peer.said == Said::busy) told.busy_ago = now - peer.busy_at;

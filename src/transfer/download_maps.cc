@@ -43,7 +43,7 @@ void Download::on_interest(Instant now, const NodeId& from, const wire::Interest
     Neighbour& neighbour = *swarm_.find(from);
     if (!size_) return;  // answered by set_size()
     if (!known) {
-        neighbour.answered = true;
+        neighbour.answered = neighbour.downloaded = true;
         neighbour.has = ChunkMap(grid_.count());
     }
     send_map(from, out);
@@ -80,6 +80,7 @@ void Download::on_map(Instant now, const NodeId& from, const wire::Map& message,
     neighbour->answered = true;
     neighbour->complete = message.complete;
     neighbour->had_all |= message.complete;
+    neighbour->downloaded |= !message.complete;
     neighbour->offering = message.offering;
     neighbour->first_hand = message.first_hand;
     neighbour->has = message.complete ? ChunkMap(grid_.count(), true) : message.chunks;

@@ -47,6 +47,7 @@ struct PeerView {
     Duration busy_ago{};       // with Said::busy: since it said so
     bool neighbour = false;
     std::uint64_t ahead = 0;   // of its chunks, those that this node lacks
+    bool downloaded = false;   // beside this node; it may be complete by now
     bool far = false;          // a neighbour in another zone
 };
 

@@ -23,6 +23,7 @@ struct Neighbour {
     bool answered = false;  // its map is known, or assumed for a blob of one chunk
     ChunkMap has;
     bool complete = false;
+    bool downloaded = false;  // it was seen to, though it may be complete by now
     bool offering = false;  // pull only what it offers
     bool first_hand = false;
     bool gave_chunk = false;  // that held

@@ -48,7 +48,7 @@ void Downloads::look_beside(Instant now) {
     std::vector<std::pair<Digest, transfer::DownloadView>> pulls;
     std::uint64_t under_way = 0;
     std::uint64_t left = 0;
-    std::uint64_t left_at_fetchers = 0;
+    SlowFetcher::Blobs all;
     std::size_t landed = 0;
     std::size_t tried = 0;
     bool settled = false;
@@ -60,12 +60,13 @@ void Downloads::look_beside(Instant now) {
         if (pull->came + pull->under_way > 0) download.comes_since = std::min(download.comes_since, now);
         under_way += pull->under_way;
         landed += pull->landed;
+        all.chunk_size = std::max(all.chunk_size, chunk_size_for(pull->size.value_or(0)));
         if (download.beside) {
             settled = settled || download.comes_since <= now - Intake::kWindow;
             if (download.beside->pace_before && first_hand_.asks(digest)) ++tried;
             left += bytes_left(*pull);
         } else if (first_hand_.fetcher_of(digest)) {
-            left_at_fetchers += bytes_left(*pull);
+            all.left += bytes_left(*pull);
         }
         pulls.emplace_back(digest, std::move(*pull));
     }
@@ -73,7 +74,7 @@ void Downloads::look_beside(Instant now) {
     if (landed >= kDiskBehind) intake_.on_held_up();
     const auto pace = intake_.look(now, under_way);
     if (!pace) return;
-    for (const auto& [digest, pull] : pulls) look_at_fetcher(digest, pull, *pace, left_at_fetchers);
+    for (const auto& [digest, pull] : pulls) look_at_fetcher(digest, pull, *pace, all);
     if (!settled) return;
     for (const auto& [digest, pull] : pulls) {
         Download* const download = find(digest);
@@ -98,7 +99,7 @@ void Downloads::look_beside(Instant now) {
 }
 
 void Downloads::look_at_fetcher(const Digest& digest, const transfer::DownloadView& pull, const Pace& pace,
-                                std::uint64_t left) {
+                                const SlowFetcher::Blobs& all) {
     Download& download = downloads_.at(digest);
     const auto fetcher = first_hand_.fetcher_of(digest);
     if (download.beside || !fetcher || download.comes_since > parts_.now() - Intake::kWindow) return;
@@ -106,7 +107,7 @@ void Downloads::look_at_fetcher(const Digest& digest, const transfer::DownloadVi
     if (const auto& sending = parts_.options.sending; sending && sending->limited()) {
         limit = std::min(limit, static_cast<double>(sending->rate()));
     }
-    if (download.slow_fetcher.should_take_over(parts_.now(), {pull, *fetcher, pace, left, limit})) {
+    if (download.slow_fetcher.should_take_over(parts_.now(), {pull, *fetcher, pace, all, limit})) {
         first_hand_.take_over(digest);
     }
 }

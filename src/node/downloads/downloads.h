@@ -221,9 +221,8 @@ class Downloads {
     /// The directory names such a one. `known_silent`: each of them has left requests for another blob unanswered.
     void found_at_members(const Digest& digest, bool known_silent);
     void look_beside(Instant now);
-    /// `left`: bytes of all blobs that other nodes fetch for this one.
     void look_at_fetcher(const Digest& digest, const transfer::DownloadView& pull, const Pace& pace,
-                         std::uint64_t left);
+                         const SlowFetcher::Blobs& all);
     void judge_beside(const Digest& digest, Beside& beside, const Pace& pace);
 
     // downloads/trials.cc

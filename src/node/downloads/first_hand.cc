@@ -323,7 +323,10 @@ void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseS
     }
     if (in_vain || lies || (pull.handed_over && now >= pull.moved + kTrustSuccessor)) return lead(digest, pull);
     pull.granted = false;
-    if (std::exchange(pull.fetcher, said.fetcher) != said.fetcher) pull.owed = Instant::never();
+    if (std::exchange(pull.fetcher, said.fetcher) != said.fetcher) {
+        pull.owed = Instant::never();
+        pull.is_quicker = false;
+    }
     pull.wake = now + kWaitForOther;
     parts_.transfer.on_upstream_bytes(now, digest);  // no longer than `trust`
     parts_.transfer.on_holder(now, digest, {said.fetcher, false}, parts_.transfer_out);
@@ -399,6 +402,7 @@ void FirstHand::moves(const Digest& digest) {
 void FirstHand::take_over(const Digest& digest) {
     const auto at = pulls_.find(digest);
     if (at == pulls_.end() || at->second->granted || !at->second->would_fetch_for_all()) return;
+    if (at->second->handed_over) return;  // its own uplink was the slow one, however quick its downlink is
     log::info("upstream.take_over", {{"digest", digest.brief()}, {"from", at->second->fetcher.brief()}});
     at->second->is_quicker = true;
     if (at->second->wake != Instant::never()) at->second->wake = parts_.now();

@@ -15,6 +15,7 @@ constexpr Duration kBesideAgain = 60s;  // a registry that refused what members 
 constexpr Duration kBesideFirst = 2s;   // the same, doubling, where it has only failed
 constexpr std::uint64_t kTellingBytes = 4 << 20;  // fewer say little of a registry's speed
 constexpr std::uint64_t kTellingChunks = 4;       // and of whether it helps members
+constexpr double kSecondsBehindMost = 4;          // a successor; after 5 s without a chunk this node would ask again
 /// Of who has no byte yet: then its client is told to come again. While the others get on it waits longer.
 constexpr Duration kTurnMost = 30s;
 constexpr Duration kTurnLongest = 300s;
@@ -199,7 +200,10 @@ bool FirstHand::Pull::waits_to_hand_over(const directory::LeaseSaid& said) {
     offered_ |= said.succeeds;
     if (!offered_ || !fetching() || owner_.is_ahead(digest_, said.fetcher)) return false;
     if (successor.node != said.fetcher) successor = {said.fetcher, said.first, parts_.now()};
-    return said.first <= successor.first || !has_answered(said.fetcher);
+    // One that was not yielded to may be any way behind, and this node's client would stand until it has caught up.
+    const double behind = static_cast<double>(grid().offset_of(terms.first - std::min(terms.first, said.first)));
+    const bool far_behind = said.succeeds && !terms.yields_at && speed() > 0 && behind > speed() * kSecondsBehindMost;
+    return far_behind || said.first <= successor.first || !has_answered(said.fetcher);
 }
 
 bool FirstHand::Pull::has_answered(const NodeId& node) const {

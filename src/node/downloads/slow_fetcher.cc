@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/grid.h"
 #include "node/downloads/slow_members.h"
 
 namespace fastreg::node {
@@ -14,9 +13,9 @@ constexpr std::uint64_t kBehindMost = 8;  // chunks; a node that lacks more of a
 
 bool holds_all_up(const SlowFetcher::Look& look, const transfer::PeerView& fetcher) {
     // Behind a thin link between zones any fetcher would be as slow for the other side.
-    if (fetcher.far) return false;
-    if (!is_worth_a_request(look.pace.now, std::min(look.pace.line, look.limit), look.left)) return false;
-    const double between_chunks = static_cast<double>(chunk_size_for(look.pull.size.value_or(0))) / look.pace.now;
+    if (!fetcher.neighbour || fetcher.far) return false;
+    if (!is_worth_a_request(look.pace.now, std::min(look.pace.line, look.limit), look.all.left)) return false;
+    const double between_chunks = static_cast<double>(look.all.chunk_size) / look.pace.now;
     if (seconds_of(fetcher.chunk_takes) < kChunksQueued * between_chunks) return false;
     return std::ranges::none_of(look.pull.peers, [&](const transfer::PeerView& peer) {
         return peer.node != fetcher.node && peer.ahead > kBehindMost;

@@ -14,12 +14,17 @@ namespace fastreg::node {
 
 class SlowFetcher {
   public:
+    /// Of all blobs that come to this node from members, in bytes.
+    struct Blobs {
+        std::uint64_t left = 0;        // of those that other nodes fetch
+        std::uint64_t chunk_size = 0;  // the largest: a peer's time for a chunk is of any blob
+    };
     struct Look {
         const transfer::DownloadView& pull;
         NodeId fetcher;
-        Pace pace;               // of a window in all of which chunks came
-        std::uint64_t left = 0;  // bytes, of all blobs that other nodes fetch for this one
-        double limit = 0;        // bytes a second: the least of those on what this node would fetch, and send on
+        Pace pace;  // of a window in all of which chunks came
+        Blobs all;
+        double limit = 0;  // bytes a second: the least of those on what this node would fetch, and send on
     };
 
     /// Every Intake::kLookEvery. True when it has looked so for twice the time of a chunk from the fetcher, which is

@@ -13,15 +13,13 @@ constexpr Duration kBadDayLasts = 120s;  // a registry that was slow is not trie
 // Bytes a second, while nothing is measured.
 constexpr double kRegistryGuess = 100e6;
 constexpr double kLineGuess = 4e6;
-/// Neighbours that download, too, or did beside the first whole copy. Among them no guess is needed: Intake sees what
-/// the line can do.
+/// Neighbours that download, too, or did. Among them no guess is needed: Intake sees what the line can do.
 constexpr std::ptrdiff_t kCrowd = 3;
 
 /// What this node's line is known, or taken, to carry at least.
 double line_of(const transfer::DownloadView& pull, const Pace& pace, const RegistrySpeed& registry) {
-    const auto givers = std::ranges::count_if(pull.peers, [](const auto& peer) { return peer.chunks > 0; });
-    const bool any_whole = std::ranges::any_of(pull.peers, &transfer::PeerView::complete);
-    const double guess = givers - (any_whole ? 1 : 0) >= kCrowd ? 0 : kLineGuess;
+    const auto downloads = [](const transfer::PeerView& peer) { return peer.chunks > 0 && peer.downloaded; };
+    const double guess = std::ranges::count_if(pull.peers, downloads) >= kCrowd ? 0 : kLineGuess;
     return std::max({guess, pace.line, registry.measured.value_or(0)});
 }
 

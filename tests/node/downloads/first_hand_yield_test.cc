@@ -121,6 +121,35 @@ TEST_CASE_FIXTURE(Yielding, "a fetcher that another finds too slow goes on until
     fetch_for(400ms);
     CHECK(origin.receiver == nullptr);
     CHECK_FALSE(ended);
+
+    core.downloads().first_hand().take_over(own);  // its downlink may be quick all the same
+    pass(1500ms);
+    CHECK(origin.offsets.size() == 1);
+}
+
+TEST_CASE_FIXTURE(LeaseStory, "a fetcher whose uplink alone is slow goes on while its successor is far behind") {
+    // Its client would stand for 5 s, and then the registry be asked a third time.
+    const Digest own = owned_here();
+    const ChunkGrid grid(100'000'000);
+    want(own, grid.blob_size());
+    pass(500ms);
+    core.on_transfer(peer(9), wire::Interest{own, grid.blob_size(), 1});
+    const auto ten_chunks_come = [&](directory::Terms other) {
+        const wire::LeaseAsk ask{.request = 1, .subject = own, .terms = other};
+        core.on_frame(peer(9), wire::Purpose::directory, wire::encode(ask));
+        for (RequestId i = 1; i <= 10 && origin.receiver != nullptr; ++i) {
+            keep_alive(core, 9);
+            (void)origin.receiver->on_bytes(ByteView(blob).first(grid.chunk_size()));
+            core.downloads().first_hand().taken(own);
+            pass(100ms);
+        }
+    };
+    for (int second = 0; second < 6; ++second) ten_chunks_come({});
+    ten_chunks_come({.fence = 1, .first = 5, .quicker = true});
+    ten_chunks_come({.fence = 2, .holds = true, .first = 20});
+    REQUIRE(origin.receiver != nullptr);
+    ten_chunks_come({.fence = 2, .holds = true, .first = 60});
+    CHECK(origin.receiver == nullptr);
 }
 
 TEST_CASE_FIXTURE(LeaseStory, "who takes over from a slow fetcher has not got on by that one's chunks") {

@@ -15,9 +15,8 @@ namespace {
 /// A chunk comes every 100 ms, over a line that could carry four, and waits for 500 ms at its fetcher.
 struct BehindAFetcher {
     BehindAFetcher() {
-        pull.size = 64 << 20;
-        pull.peers = {{.node = look.fetcher, .chunk_takes = 500ms, .ahead = 100},
-                      {.node = {{std::byte{2}}}, .chunk_takes = 25ms, .ahead = 3}};
+        pull.peers = {{.node = look.fetcher, .chunk_takes = 500ms, .neighbour = true, .ahead = 100},
+                      {.node = {{std::byte{2}}}, .chunk_takes = 25ms, .neighbour = true, .ahead = 3}};
     }
 
     /// How often it wants to take over in so long a time.
@@ -33,7 +32,7 @@ struct BehindAFetcher {
     SlowFetcher::Look look{.pull = pull,
                            .fetcher = {{std::byte{1}}},
                            .pace = {.now = 10.0 * kChunkSizeMin, .line = 40.0 * kChunkSizeMin},
-                           .left = 60 << 20,
+                           .all = {.left = 60 << 20, .chunk_size = kChunkSizeMin},
                            .limit = std::numeric_limits<double>::infinity()};
     SlowFetcher rule;
     Instant now{1'000'000'000};
@@ -52,8 +51,10 @@ TEST_CASE_FIXTURE(BehindAFetcher, "it does not where another fetcher would gain 
     SUBCASE("nor its limits") { look.limit = 2 * look.pace.now; }
     SUBCASE("it is behind the other nodes") { pull.peers[1].ahead = 9; }
     SUBCASE("the fetcher is in another zone") { pull.peers[0].far = true; }
-    SUBCASE("the fetcher is no neighbour") { pull.peers.erase(pull.peers.begin()); }
-    SUBCASE("little is left") { look.left = 6 << 20; }
+    SUBCASE("the fetcher is no neighbour: its time is of an earlier blob") { pull.peers[0].neighbour = false; }
+    SUBCASE("that time may be of another layer's larger chunks") { look.all.chunk_size *= 4; }
+    SUBCASE("the fetcher was never heard of") { pull.peers.erase(pull.peers.begin()); }
+    SUBCASE("little is left") { look.all.left = 6 << 20; }
     SUBCASE("nothing comes") { look.pace.now = 0; }
     CHECK(looks_for(60s) == 0);
 }

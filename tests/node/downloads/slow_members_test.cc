@@ -13,7 +13,7 @@ constexpr std::uint64_t kMuchLeft = 10'000'000'000;
 /// From one whole copy, beside so many neighbours that have a part.
 transfer::DownloadView pull_among(unsigned downloaders) {
     transfer::DownloadView pull;
-    pull.peers.assign(downloaders, {.said = transfer::Said::answers, .chunks = 7});
+    pull.peers.assign(downloaders, {.said = transfer::Said::answers, .chunks = 7, .downloaded = true});
     pull.peers.push_back({.said = transfer::Said::answers, .chunks = 256, .complete = true});
     return pull;
 }
@@ -52,7 +52,8 @@ TEST_CASE("nor does a node with a slow line whose crowd has finished") {
     auto pull = pull_among(3);
     for (transfer::PeerView& peer : pull.peers) peer.complete = true;
     CHECK_FALSE(members_are_slow(pull, {.now = 1e6, .line = 1e6}, kMuchLeft, {}));
-    pull.peers.pop_back();
+    // Whole copies that were there before it may all be behind one thin link.
+    for (transfer::PeerView& peer : pull.peers) peer.downloaded = false;
     CHECK(members_are_slow(pull, {.now = 1e6, .line = 1e6}, kMuchLeft, {}));
 }
 
