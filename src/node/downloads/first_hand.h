@@ -127,15 +127,22 @@ class FirstHand {
   private:
     class Pull;
 
-    using Turn = std::pair<Digest, ReaderId>;  // 0: of the download that keeps it
+    /// Of its registry, at the end of a pull that is no longer in the list.
+    void note_speed(const Pull& ended);
+
+    // first_hand_lease.cc
     void ask_lease(const Digest& digest, Pull& pull);
     /// False where nobody would gain: it asks for the lease at once then.
     [[nodiscard]] bool lets_others_first(const Digest& digest, Pull& pull);
-    /// Of its registry, at the end of a pull that is no longer in the list.
-    void note_speed(const Pull& ended);
-    /// Of one that follows another node.
-    void ask_lease_within(Pull& pull, Duration time);
-    // What the answer to that leads to.
+    void hear_word(const Digest& digest, Pull& pull, directory::Word word);
+    void lead(const Digest& digest, Pull& pull);
+    /// At once, but for a successor while chunks of the fetcher before it go round (transfer/succession.h).
+    void begin_in_time(const Digest& digest, Pull& pull);
+    /// It is fetching, and has yielded its lease.
+    void lead_until_handed_over(const Digest& digest, Pull& pull);
+    void follow(const Digest& digest, Pull& pull, const directory::LeaseSaid& said);
+
+    // first_hand_fetcher.cc
     /// Another node had the lease by the last word, its link holds, and a chunk came not long ago, or one of a sibling.
     [[nodiscard]] bool still_follows(const Digest& digest, const Pull& pull);
     /// That node is ahead and has left requests unanswered, and for a while no chunk has come, of a sibling either.
@@ -145,19 +152,17 @@ class FirstHand {
     [[nodiscard]] bool whole_at_neighbour(const Digest& digest) const;
     [[nodiscard]] bool is_whole_at(const Digest& digest, const NodeId& neighbour) const;
     [[nodiscard]] bool follows_whole(const Digest& digest, const Pull& pull) const;
-    void hear_word(const Digest& digest, Pull& pull, directory::Word word);
-    void lead(const Digest& digest, Pull& pull);
-    /// At once, but for a successor while chunks of the fetcher before it go round (transfer/succession.h).
-    void begin_in_time(const Digest& digest, Pull& pull);
-    /// It is fetching, and has yielded its lease.
-    void lead_until_handed_over(const Digest& digest, Pull& pull);
-    void follow(const Digest& digest, Pull& pull, const directory::LeaseSaid& said);
     /// When links for chunks to one node failed, one after the other.
     struct Outage {
         Instant first, last;
     };
     [[nodiscard]] const Outage* outage_of(const NodeId& node);
     [[nodiscard]] bool unreachable(const NodeId& node);
+    /// Of one that follows another node.
+    void ask_lease_within(Pull& pull, Duration time);
+
+    // first_hand_turns.cc
+    using Turn = std::pair<Digest, ReaderId>;  // 0: of the download that keeps it
     /// Of the fetches that wait for a limit, and could go on at that time.
     [[nodiscard]] transfer::LimitShare::Tag first_in_line(Instant at) const;
     /// Each that a limit holds back may go on, in the order of that line.

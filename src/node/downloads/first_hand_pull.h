@@ -1,5 +1,5 @@
 // One blob that FirstHand wants of a registry: its fetch, its turn, and what is known of its lease. Core thread; for
-// first_hand.cc alone, which decides who fetches.
+// the files of FirstHand alone, of which first_hand_lease.cc decides who fetches.
 #pragma once
 
 #include <optional>
