@@ -59,6 +59,7 @@ class Swarm:
         self.rig = rig.Rig()
         self.count, self.mbit, self.source = count, mbit, source or mbit
         self.zone_link, self.slow = zone_link, slow
+        self.uplink = mbit  # of all hosts but the source
         self.io_threads = io_threads  # of each node, which would take all processors for its own
         self.hosts = []  # namespaces; the first is the source's
 
@@ -188,11 +189,17 @@ class Swarm:
             thread.join()
         return min(rates)
 
+    def narrow_uplinks(self, mbit):
+        """Of all hosts but the source; after calibrate()."""
+        self.uplink = mbit
+        for host in self.hosts[1:]:
+            self.shape(host, "eth0", mbit)
+
     def bound(self, size, link):
         """Seconds that no way of fanning out can beat; `link`: of calibrate()."""
-        source = link * self.source / self.mbit
+        source, uplink = (link * mbit / self.mbit for mbit in (self.source, self.uplink))
         crossing = size / (link * self.zone_link / self.mbit) if self.zone_link else 0
-        return max(size / source, size / link, self.count * size / (source + self.count * link), crossing)
+        return max(size / source, size / link, self.count * size / (source + self.count * uplink), crossing)
 
     def slow_bound(self, size, link):
         """The same for the hosts with slower links."""
