@@ -18,6 +18,7 @@
 #include "transfer/patience.h"
 #include "transfer/peer.h"
 #include "transfer/send_window.h"
+#include "transfer/source_lead.h"
 #include "transfer/standstill.h"
 #include "transfer/unanswered.h"
 
@@ -45,6 +46,7 @@ struct Context {
     LoadAbroad abroad{};
     Unanswered unanswered{};
     SendWindow send_window{};
+    SourceLead lead{};
 
     [[nodiscard]] Peer& peer(const NodeId& id) { return peers.ensure(id, id); }
     [[nodiscard]] const Peer* find_peer(const NodeId& id) const { return peers.find(id); }

@@ -143,7 +143,7 @@ void Seeder::on_interest(Instant now, const NodeId& from, const wire::Interest& 
 
 /// Whoever got the blob before may share it out as well: the next ones to come are a crowd of their own.
 void Seeder::begin_anew(Seed& seed) {
-    seed.pass_over = false;
+    seed.pass_over = seed.was_offered = false;
     seed.newcomers = 0;
     seed.stalls_ended.clear();
     seed.first_copies.forget_place();
@@ -217,7 +217,11 @@ void Seeder::on_have(Instant now, const NodeId& from, const wire::Have& message,
         if (!seed.offering) continue;
         const auto first = is_news ? seed.first_copies.first_of_two(chunk) : std::nullopt;
         if (first) pace_.on_passed_on(now - *first);
-        on_arrived(now, seed, from, chunk);
+        if (on_arrived(now, seed, from, chunk)) {
+            context_.lead.on_first_copy(now, from, seed.grid.size_of(chunk));
+        } else if (is_news) {
+            context_.lead.on_passed_on(from, seed.grid.size_of(chunk));
+        }
     }
     pump(now, message.digest, seed, out);
 }

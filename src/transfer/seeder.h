@@ -99,6 +99,7 @@ class Seeder {
         std::map<NodeId, Leech> leeches;
         std::deque<NodeId> finished;
         bool offering = false;
+        bool was_offered = false;  // to the nodes that want it now
         bool pass_over = false;
         bool refuted = false;       // the registry's bytes did not fit what members had given, and all came anew
         std::size_t newcomers = 0;  // since then
@@ -141,10 +142,10 @@ class Seeder {
     [[nodiscard]] Instant counts_as_lost(const Seed& seed, const OpenOffer& offer) const;
     /// Never, for one that was asked for or is ignored already.
     [[nodiscard]] Instant counts_as_ignored(const OpenOffer& offer) const;
-    [[nodiscard]] std::size_t offers_that_wait(const Seed& seed) const;
+    [[nodiscard]] std::size_t offers_that_wait(Instant now, const Seed& seed) const;
     /// Of all blobs.
     [[nodiscard]] std::size_t open_offers() const;
-    [[nodiscard]] bool hoards(const Seed& seed, const NodeId& node) const;
+    [[nodiscard]] bool hoards(Instant now, const Seed& seed, const NodeId& node) const;
     [[nodiscard]] bool may_offer(Instant now, const Seed& seed) const;
     [[nodiscard]] bool slow_one_is_tried() const;
     [[nodiscard]] bool passes_on(Instant now, const NodeId& node) const;
@@ -164,7 +165,8 @@ class Seeder {
     /// After every event of a blob: it gets in line, and the blobs in line make offers while there is room.
     void pump(Instant now, const Digest& digest, Seed& seed, Outbox& out);
     void on_lapsed(Instant now, Seed& seed, const OpenOffer& offer);
-    void on_arrived(Instant now, Seed& seed, const NodeId& at, ChunkIndex chunk);
+    /// False if that node has not asked for it here.
+    bool on_arrived(Instant now, Seed& seed, const NodeId& at, ChunkIndex chunk);
     static void close_offers(Seed& seed, const NodeId& to, std::optional<ChunkIndex> chunk, bool given);
 
     static constexpr std::size_t kSeedsMax = 1024;

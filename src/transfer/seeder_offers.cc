@@ -23,7 +23,7 @@ bool Seeder::crowd(const Seed& seed) const {
 void Seeder::consider_offering(const Digest& digest, Seed& seed, Outbox& out) {
     if (seed.offering || seed.pass_over) return;
     if (seed.grid.count() < kWorthOffering || !crowd(seed)) return;
-    seed.offering = true;
+    seed.offering = seed.was_offered = true;
     if (context_.offering.empty()) {
         if (std::exchange(first_offered_, digest) != digest) pace_ = {};
         pace_.on_pause();
@@ -72,9 +72,9 @@ Instant Seeder::lapses(const Seed& seed, const OpenOffer& offer) const {
     return std::min(offer.since + pace_.arrive_within(), counts_as_lost(seed, offer));
 }
 
-std::size_t Seeder::offers_that_wait(const Seed& seed) const {
+std::size_t Seeder::offers_that_wait(Instant now, const Seed& seed) const {
     // While the blob comes from a registry, requests and acknowledgements queue behind those bytes.
-    const std::size_t least = context_.options.offers_open * (seed.here.full() ? 1 : 2) +
+    const std::size_t least = context_.options.offers_open * (seed.here.full() ? context_.lead.times(now) : 2) +
                               (context_.offering.size() > 1 ? kForSeveralBlobs : 0);
     return pace_.places(least);
 }
@@ -85,14 +85,14 @@ std::size_t Seeder::open_offers() const {
     return open;
 }
 
-bool Seeder::hoards(const Seed& seed, const NodeId& node) const {
+bool Seeder::hoards(Instant now, const Seed& seed, const NodeId& node) const {
     std::ptrdiff_t open = 0;
     for (const Digest& blob : context_.offering) open += std::ranges::count(seeds_.at(blob).open, node, &OpenOffer::to);
-    return static_cast<std::size_t>(open) * 2 >= offers_that_wait(seed) * OfferTurn::kUnconfirmedEach;
+    return static_cast<std::size_t>(open) * 2 >= offers_that_wait(now, seed) * OfferTurn::kUnconfirmedEach;
 }
 
 bool Seeder::may_offer(Instant now, const Seed& seed) const {
-    const std::size_t most = offers_that_wait(seed);
+    const std::size_t most = offers_that_wait(now, seed);
     // Of all blobs. With so many for each, requests would queue here until their nodes took this one for dead.
     std::size_t waiting = 0;
     for (const Digest& digest : context_.offering) {
@@ -137,7 +137,7 @@ OfferTurn Seeder::turn_of(Instant now, const Seed& seed) const {
     std::vector<OfferTurn::Node> nodes;
     nodes.reserve(seed.leeches.size());
     for (const auto& [node, leech] : seed.leeches) nodes.push_back(standing_of(now, seed, node, leech));
-    return {offers_that_wait(seed), nodes, slow_one_is_tried()};
+    return {offers_that_wait(now, seed), nodes, slow_one_is_tried()};
 }
 
 std::map<NodeId, Seeder::Leech>::iterator Seeder::next_leech(Instant now, Seed& seed, const OfferTurn& turn,
@@ -239,12 +239,13 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const wire::GetC
     Seed& seed = it->second;
     const auto leech = seed.leeches.find(from);
     if (leech != seed.leeches.end()) leech->second.hear(now);
+    if (seed.was_offered) context_.lead.on_asked(now);
     if (!seed.offering || leech == seed.leeches.end() || leech->second.declined) return Asked::freely;
     const auto is_young = [&](const OpenOffer& offer) { return now < offer.opened + UnofferedRequest::kCopyAlone; };
     UnofferedRequest request{.urgent = ask.urgent,
                              .stalled = ask.stalled && std::ranges::count(seed.stalls_ended, from) == 0,
                              .open_to_asker = leech->second.open,
-                             .asker_hoards = hoards(seed, from),
+                             .asker_hoards = hoards(now, seed, from),
                              .room = may_offer(now, seed),
                              .all_offered = all_offered(seed),
                              .between_offers = seed.open.empty(),
@@ -301,10 +302,11 @@ void Seeder::on_served(Instant now, const NodeId& to, const Digest& digest, Chun
     pump(now, digest, seed, out);
 }
 
-void Seeder::on_arrived(Instant now, Seed& seed, const NodeId& at, ChunkIndex chunk) {
+bool Seeder::on_arrived(Instant now, Seed& seed, const NodeId& at, ChunkIndex chunk) {
     const auto offer = std::ranges::find_if(
         seed.open, [&](const OpenOffer& o) { return o.to == at && o.chunk == chunk; });
-    if (offer == seed.open.end()) return;
+    if (offer == seed.open.end()) return false;
+    const bool asked = offer->asked;
     if (offer->asked && !offer->spare) {  // one that did not ask had the chunk already
         seed.first_copies.watch(now, chunk, at);
         const std::uint64_t chunk_size = seed.grid.chunk_size();
@@ -312,6 +314,7 @@ void Seeder::on_arrived(Instant now, Seed& seed, const NodeId& at, ChunkIndex ch
         pace_.on_arrived(now, offer->opened);
     }
     close_offers(seed, at, chunk, true);
+    return asked;
 }
 
 void Seeder::close_offers(Seed& seed, const NodeId& to, std::optional<ChunkIndex> chunk, bool given) {

@@ -63,15 +63,16 @@ bool Uploader::is_urgent(Instant now, const wire::GetChunk& ask) const {
 
 bool Uploader::may_start(Instant now, std::size_t in_use, const Serve& serve) const {
     if (stands(now, serve.to)) return false;
-    if (in_use < context_.options.upload_slots) return true;
+    const std::size_t more = context_.options.upload_slots * (context_.lead.times(now) - 1);
+    if (in_use < context_.options.upload_slots + more) return true;
     const bool has_slot = std::ranges::any_of(serves_, [&](const Serve& s) { return s.active && s.to == serve.to; });
-    if (serve.pressing && !has_slot && in_use < context_.options.upload_slots_stalled) return true;
+    if (serve.pressing && !has_slot && in_use < context_.options.upload_slots_stalled + more) return true;
     if (serve.offered) {  // all nodes wait for it, and stalled ones could keep coming
         const auto others = std::ranges::count_if(
             serves_, [&](const Serve& s) { return holds_slot(now, s) && (s.offered || !s.pressing); });
-        return static_cast<std::size_t>(others) < context_.options.upload_slots_max;
+        return static_cast<std::size_t>(others) < context_.options.upload_slots_max + more;
     }
-    if (in_use >= context_.options.upload_slots_max) return false;
+    if (in_use >= context_.options.upload_slots_max + more) return false;
     // An urgent chunk (urgency.h), or the first of a node that would wait behind one other node's queue.
     if (is_urgent(now, serve.ask)) return true;
     return !has_slot && !crowded(now, serve.to);
@@ -101,7 +102,8 @@ void Uploader::start(Instant now, std::vector<Serve>::iterator next, Outbox& out
     serve.active = true;
     serve.started = now;
     const ChunkGrid grid(serve.ask.size);
-    const auto window_rate = context_.near(serve.to) ? context_.send_window.rate(now, grid.chunk_size()) : std::nullopt;
+    const bool may_have_window = context_.near(serve.to) && context_.lead.times(now) == 1;
+    const auto window_rate = may_have_window ? context_.send_window.rate(now, grid.chunk_size()) : std::nullopt;
     serve.by_window = window_rate.has_value();
     out.push_back(ServeChunk{serve.to, serve.ask.request, serve.ask.digest, serve.ask.size, serve.ask.chunk,
                              grid.offset_of(serve.ask.chunk), grid.size_of(serve.ask.chunk), serve.ask.urgent,

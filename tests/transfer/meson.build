@@ -43,6 +43,7 @@ test('transfer', executable(
   'serving_test.cc',
   'slow_takers_test.cc',
   'source_choice_test.cc',
+  'source_lead_test.cc',
   'spare_source_test.cc',
   'standstill_test.cc',
   'succession_test.cc',

@@ -59,6 +59,19 @@ TEST_CASE("four chunks are sent at a time, and a crowd is told at once to go els
     CHECK(rig.busy()->try_instead == std::vector<NodeId>{UploaderRig::node(77)});
 }
 
+TEST_CASE("a source that leads its crowd has as many times the slots, and no window") {
+    UploaderRig rig;
+    rig.context.send_window.on_asked(rig.now, 16);
+    rig.ask(1, 1);
+    CHECK(std::get<ServeChunk>(rig.out.back()).window_rate.has_value());
+    for (unsigned n = 0; n < 48; ++n) rig.context.lead.on_first_copy(rig.now, UploaderRig::node(n), kChunkSizeMin);
+    REQUIRE(rig.context.lead.times(rig.now) == 8);
+    rig.ask(2, 1);
+    CHECK_FALSE(std::get<ServeChunk>(rig.out.back()).window_rate.has_value());
+    for (unsigned n = 3; n <= 40; ++n) rig.ask(n, 1);
+    CHECK(rig.served() == 32);
+}
+
 TEST_CASE("while one or two ask, requests wait and the pipe stays full") {
     // With a single reader a BUSY would only cost a round trip.
     UploaderRig rig;

@@ -1,0 +1,131 @@
+// A source whose link is much quicker than the uplinks of its crowd sends most copies itself; no other one does.
+#include "transfer/source_lead.h"
+
+#include <doctest/doctest.h>
+
+#include <algorithm>
+
+#include "swarm_sim.h"
+
+namespace fastreg::transfer {
+namespace {
+
+/// What a source hears from its crowd.
+struct HeardOfCrowd {
+    static NodeId node(std::size_t n) {
+        NodeId id;
+        id.bytes[0] = static_cast<std::byte>(n);
+        return id;
+    }
+    /// In half a second `first` chunks go to the nodes in turn, and each but the `dead` gets `passed_on` from others.
+    void round(std::size_t first, std::size_t passed_on) {
+        for (std::size_t i = 0; i < first; ++i) {
+            if (i == 1) {
+                for (std::size_t n = dead; n < nodes; ++n) lead.on_passed_on(node(n), passed_on * kChunkSizeMin);
+                now = now + 500ms;
+            }
+            lead.on_first_copy(now, node(i % nodes), kChunkSizeMin);
+        }
+    }
+    void begin(std::size_t passed_on) {
+        round(16, 0);
+        round(16, passed_on);
+        CHECK(times() == 1);
+        round(16, passed_on);
+    }
+    [[nodiscard]] std::size_t times() const { return lead.times(now); }
+
+    std::size_t nodes = 16;
+    std::size_t dead = 0;
+    SourceLead lead{};
+    Instant now{1'000'000'000};
+};
+
+/// Sixteen readers with uplinks of `uplink` times the line rate, and a source of `source` times.
+struct LopsidedSwarm {
+    LopsidedSwarm(double uplink, double source) : bound(std::max(1.0, 16 / (source + 16 * uplink))) {
+        sim.fault(0).uplink = source;
+        for (std::size_t n = 1; n <= 16; ++n) {
+            sim.add_reader(n);
+            sim.fault(n).uplink = uplink;
+        }
+    }
+    /// The last node over the bound.
+    double run() {
+        sim.run(60s);
+        REQUIRE(sim.ratios().unfinished == 0);
+        return sim.ratios().max / bound;
+    }
+
+    SwarmSim sim{{.window_turns = true}};
+    double bound;
+};
+
+}  // namespace
+
+TEST_CASE("a source leads a crowd that passes on a fraction of what it gives, from the third round on") {
+    HeardOfCrowd crowd;
+    crowd.begin(5);
+    CHECK(crowd.times() == 3);
+    crowd.round(48, 5);
+    CHECK(crowd.times() == 3);
+    crowd.round(48, 5);
+    CHECK(crowd.times() == SourceLead::kMost);
+}
+
+TEST_CASE("it does not lead a crowd that keeps up, however small, or of which one node does") {
+    for (const std::size_t nodes : {1UZ, 2UZ, 4UZ, 16UZ}) {
+        CAPTURE(nodes);
+        HeardOfCrowd crowd{.nodes = nodes, .dead = nodes - 1};
+        crowd.begin(16 - 16 / nodes);
+        CHECK(crowd.times() == 1);
+    }
+}
+
+TEST_CASE("one bad round makes no lead") {
+    HeardOfCrowd crowd;
+    crowd.begin(15);
+    crowd.round(16, 1);
+    CHECK(crowd.times() == 1);
+}
+
+TEST_CASE("a lead ends where the source only takes the place of others") {
+    // A quick source sent the blob seven times for 1.6 to nodes whose downlinks were full, and they took longer.
+    HeardOfCrowd crowd;
+    crowd.begin(5);
+    REQUIRE(crowd.times() == 3);
+    crowd.round(48, 3);  // each has two more from here, and two less from others
+    CHECK(crowd.times() == 1);
+}
+
+TEST_CASE("a lead lasts for as long as the crowd asks") {
+    HeardOfCrowd crowd;
+    crowd.begin(5);
+    for (int i = 0; i < 5; ++i) crowd.lead.on_asked(crowd.now = crowd.now + 900ms);
+    CHECK(crowd.times() == 3);
+    crowd.now = crowd.now + 1s;
+    CHECK(crowd.times() == 1);
+    crowd.lead.on_asked(crowd.now);
+    CHECK(crowd.times() == 1);
+}
+
+TEST_CASE("nodes with a quarter of an uplink get most of the blob from a quick source") {
+    // With four slots it took 1.25 and 1.9 times the bound.
+    CHECK(LopsidedSwarm(0.25, 4).run() < 1.17);
+    CHECK(LopsidedSwarm(0.25, 8).run() < 1.45);
+}
+
+TEST_CASE("none of them stands when a quarter dies meanwhile") {
+    LopsidedSwarm swarm(0.25, 4);
+    for (std::size_t n = 1; n <= 4; ++n) swarm.sim.fault(n).dies = swarm.sim.now() + 800ms;
+    swarm.run();
+    for (std::size_t n = 5; n <= 16; ++n) CHECK(swarm.sim.outcome(n).stall <= 500ms);
+}
+
+TEST_CASE("a quick source leaves the work to nodes that can do it") {
+    LopsidedSwarm swarm(1, 16);
+    CHECK(swarm.run() < 1.06);
+    CHECK(swarm.sim.sent(0) < 1.8);
+}
+
+}  // namespace fastreg::transfer
