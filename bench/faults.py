@@ -258,7 +258,7 @@ class Slow(Fault):
 
     def strike(self):
         for number in self.lost:
-            self.mesh.shape(self.mesh.hosts[number], "eth0", self.mesh.mbit_of(number) / 100)
+            self.mesh.shape(self.mesh.hosts[number], "eth0", self.mesh.uplink_of(number) / 100)
 
     def ask_nodes(self):
         end = time.monotonic() + VERDICT
@@ -273,7 +273,7 @@ class Slow(Fault):
 
     def undo(self):
         for number in self.lost:
-            self.mesh.shape(self.mesh.hosts[number], "eth0", self.mesh.mbit_of(number))
+            self.mesh.shape(self.mesh.hosts[number], "eth0", self.mesh.uplink_of(number))
 
 
 class OfFetcher(Fault):

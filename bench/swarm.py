@@ -95,6 +95,9 @@ class Swarm:
     def mbit_of(self, number):
         return self.source if number == 0 else self.slow.mbit if number <= self.slow.count else self.mbit
 
+    def uplink_of(self, number):
+        return self.mbit_of(number) if number == 0 else min(self.mbit_of(number), self.uplink)
+
     def _wire(self):
         bridge = self.rig.namespace("bridge")
         for zone in range(1 + self.zone_of(self.count)):

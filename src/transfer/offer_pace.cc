@@ -27,13 +27,13 @@ constexpr int kSamplesMax = 8;  // a mean up to there, then a moving average
 
 void OfferPace::on_answer(Duration took) { answer_ = std::min(answer_, took); }
 
-void OfferPace::on_arrived(Instant now, Instant opened) {
+void OfferPace::on_arrived(Instant now, Instant opened, std::size_t lead) {
     // While offers are open the time between two that end is what a chunk takes this node's uplink. Before this one
     // it may have waited for a registry.
     // The first ones share the uplink and end together: the time until then counts as well (docs/decisions/0052).
     if (arrived_ == Instant{} && !measured()) samples_ = 0;
     if (arrived_ != Instant{} || samples_ == 0) {
-        const Duration took = now - std::max(arrived_, opened);
+        const Duration took = (now - std::max(arrived_, opened)) * static_cast<int>(lead);
         samples_ = std::min(samples_ + 1, kSamplesMax);
         chunk_time_ += (took - chunk_time_) / samples_;
     }

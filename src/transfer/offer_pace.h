@@ -14,8 +14,9 @@ class OfferPace {
   public:
     /// An offer was asked for, so long after it was made.
     void on_answer(Duration took);
-    /// A node says that it has the chunk of an offer that was made at `opened`.
-    void on_arrived(Instant now, Instant opened);
+    /// A node says that it has the chunk of an offer that was made at `opened`. With a `lead` (source_lead.h) so
+    /// many times the usual offers share the uplink, and a chunk time is that of so many chunks.
+    void on_arrived(Instant now, Instant opened, std::size_t lead = 1);
     /// A second neighbour has a chunk, not from here, so long after the first one.
     void on_passed_on(Duration took);
     /// The uplink has nothing to send: the time until the next chunk arrives tells nothing of it.

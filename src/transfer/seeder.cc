@@ -217,11 +217,8 @@ void Seeder::on_have(Instant now, const NodeId& from, const wire::Have& message,
         if (!seed.offering) continue;
         const auto first = is_news ? seed.first_copies.first_of_two(chunk) : std::nullopt;
         if (first) pace_.on_passed_on(now - *first);
-        if (on_arrived(now, seed, from, chunk)) {
-            context_.lead.on_first_copy(now, from, seed.grid.size_of(chunk));
-        } else if (is_news) {
-            context_.lead.on_passed_on(from, seed.grid.size_of(chunk));
-        }
+        if (is_news) measure_lead(now, seed, from, chunk);
+        on_arrived(now, seed, from, chunk);
     }
     pump(now, message.digest, seed, out);
 }

@@ -165,8 +165,9 @@ class Seeder {
     /// After every event of a blob: it gets in line, and the blobs in line make offers while there is room.
     void pump(Instant now, const Digest& digest, Seed& seed, Outbox& out);
     void on_lapsed(Instant now, Seed& seed, const OpenOffer& offer);
-    /// False if that node has not asked for it here.
-    bool on_arrived(Instant now, Seed& seed, const NodeId& at, ChunkIndex chunk);
+    /// A node has a chunk that it had not; before on_arrived().
+    void measure_lead(Instant now, const Seed& seed, const NodeId& at, ChunkIndex chunk);
+    void on_arrived(Instant now, Seed& seed, const NodeId& at, ChunkIndex chunk);
     static void close_offers(Seed& seed, const NodeId& to, std::optional<ChunkIndex> chunk, bool given);
 
     static constexpr std::size_t kSeedsMax = 1024;

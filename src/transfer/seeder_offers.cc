@@ -29,6 +29,7 @@ void Seeder::consider_offering(const Digest& digest, Seed& seed, Outbox& out) {
         pace_.on_pause();
         keepers_ = {};
         offer_times_ = {};
+        context_.lead = {};
     }
     context_.offering.insert(digest);
     seed.first_copies.begin_pass();
@@ -239,7 +240,7 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const wire::GetC
     Seed& seed = it->second;
     const auto leech = seed.leeches.find(from);
     if (leech != seed.leeches.end()) leech->second.hear(now);
-    if (seed.was_offered) context_.lead.on_asked(now);
+    if (seed.was_offered && leech != seed.leeches.end() && crowd(seed)) context_.lead.on_asked(now);
     if (!seed.offering || leech == seed.leeches.end() || leech->second.declined) return Asked::freely;
     const auto is_young = [&](const OpenOffer& offer) { return now < offer.opened + UnofferedRequest::kCopyAlone; };
     UnofferedRequest request{.urgent = ask.urgent,
@@ -302,19 +303,31 @@ void Seeder::on_served(Instant now, const NodeId& to, const Digest& digest, Chun
     pump(now, digest, seed, out);
 }
 
-bool Seeder::on_arrived(Instant now, Seed& seed, const NodeId& at, ChunkIndex chunk) {
+void Seeder::measure_lead(Instant now, const Seed& seed, const NodeId& at, ChunkIndex chunk) {
+    if (!seed.here.full()) return;  // its registry sets the pace
+    const std::uint64_t bytes = seed.grid.size_of(chunk);
+    const auto offer = std::ranges::find_if(
+        seed.open, [&](const OpenOffer& o) { return o.to == at && o.chunk == chunk && o.asked; });
+    if (offer == seed.open.end()) return context_.lead.on_passed_on(at, bytes);
+    if (!offer->served || seed.first_copies.copies(chunk) > 1) return;
+    std::vector<NodeId> wanting;
+    for (const auto& [node, leech] : seed.leeches) {
+        if (!leech.declined) wanting.push_back(node);
+    }
+    context_.lead.on_first_copy(now, at, bytes, wanting);
+}
+
+void Seeder::on_arrived(Instant now, Seed& seed, const NodeId& at, ChunkIndex chunk) {
     const auto offer = std::ranges::find_if(
         seed.open, [&](const OpenOffer& o) { return o.to == at && o.chunk == chunk; });
-    if (offer == seed.open.end()) return false;
-    const bool asked = offer->asked;
+    if (offer == seed.open.end()) return;
     if (offer->asked && !offer->spare) {  // one that did not ask had the chunk already
         seed.first_copies.watch(now, chunk, at);
         const std::uint64_t chunk_size = seed.grid.chunk_size();
         if (seed.grid.size_of(chunk) == chunk_size) offer_times_.on_taken(at, chunk_size, now - offer->opened);
-        pace_.on_arrived(now, offer->opened);
+        pace_.on_arrived(now, offer->opened, context_.lead.times(now));
     }
     close_offers(seed, at, chunk, true);
-    return asked;
 }
 
 void Seeder::close_offers(Seed& seed, const NodeId& to, std::optional<ChunkIndex> chunk, bool given) {

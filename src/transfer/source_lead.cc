@@ -2,46 +2,51 @@
 
 #include <algorithm>
 #include <cmath>
-#include <functional>
-#include <ranges>
 #include <utility>
 
 namespace fastreg::transfer {
 namespace {
 
 constexpr std::size_t kRound = 16;  // first copies, times the lead
+constexpr double kKeepsUp = 0.75;   // of what is handed out
 constexpr Duration kCrowdGone = 1s;
 
 }  // namespace
 
-void SourceLead::on_first_copy(Instant now, const NodeId& at, std::uint64_t bytes) {
+void SourceLead::on_first_copy(Instant now, const NodeId& at, std::uint64_t bytes, std::span<const NodeId> crowd) {
     on_asked(now);
-    round_.passed_on.try_emplace(at);
+    for (const NodeId& node : crowd) round_.nodes[node].due += bytes;
+    round_.nodes[at].own += bytes;
     round_.first_bytes += bytes;
     if (++round_.first_copies >= kRound * times_) end_round(now);
 }
 
-void SourceLead::on_passed_on(const NodeId& to, std::uint64_t bytes) { round_.passed_on[to] += bytes; }
+void SourceLead::on_passed_on(const NodeId& to, std::uint64_t bytes) { round_.nodes[to].got += bytes; }
 
 void SourceLead::on_asked(Instant now) {
     if (now >= until_) *this = {};
     until_ = now + kCrowdGone;
 }
 
-/// A crowd that keeps up passes on to each node all that went to the others. The node that got most stands for all:
-/// slow, dead and lying ones make no lead.
+/// The node that keeps up best stands for all: slow and dead ones make no lead.
 double SourceLead::Round::lead() const {
-    const auto nodes = static_cast<double>(passed_on.size());
-    const auto most = static_cast<double>(std::ranges::max(passed_on | std::views::values));
-    return static_cast<double>(first_bytes) * (nodes - 1) / nodes / std::max(most, 1.0);
+    double least = kMost;
+    for (const auto& [node, bytes] : nodes) {
+        if (bytes.due == 0) continue;
+        // A quick node among slow ones takes most first copies itself, and gets little from them.
+        if (static_cast<double>(bytes.own + bytes.got) >= kKeepsUp * static_cast<double>(bytes.due)) return 1;
+        if (bytes.got == 0) continue;
+        least = std::min(least, static_cast<double>(bytes.due - bytes.own) / static_cast<double>(bytes.got));
+    }
+    return least;
 }
 
 SourceLead::Intake SourceLead::intake(Instant now) const {
-    const std::uint64_t passed_on = std::ranges::fold_left(round_.passed_on | std::views::values, 0UL, std::plus{});
+    std::uint64_t got = 0;
+    for (const auto& [node, bytes] : round_.nodes) got += bytes.got;
     const double seconds = seconds_of(std::max<Duration>(now - round_.since, 1us));
-    const double each = 1 / seconds / static_cast<double>(round_.passed_on.size());
-    return {.from_here = static_cast<double>(round_.first_bytes) * each,
-            .from_others = static_cast<double>(passed_on) * each};
+    const double each = 1 / seconds / static_cast<double>(round_.nodes.size());
+    return {static_cast<double>(round_.first_bytes) * each, static_cast<double>(got) * each};
 }
 
 void SourceLead::end_round(Instant now) {
@@ -49,9 +54,11 @@ void SourceLead::end_round(Instant now) {
     if (times_ == 1) without_ = got;
     // Where the downlinks are full, what this node sends more the others send less, and the lead would feed itself.
     const bool crowds_out = without_.from_others - got.from_others > (got.from_here - without_.from_here) / 2;
-    const double lead = std::exchange(begun_, true) && !crowds_out ? round_.lead() : 0;
+    if (crowds_out) unsettled_ = 1 + times_ / 2;  // until the offers that are on their way have arrived
+    const double lead = unsettled_ > 0 ? 1 : round_.lead();
+    if (unsettled_ > 0) --unsettled_;
     const double sure = std::min(lead, std::exchange(before_, lead));
-    times_ = static_cast<std::size_t>(std::clamp<double>(std::round(sure), 1, kMost));
+    times_ = std::max(1UZ, static_cast<std::size_t>(std::round(sure)));
     round_ = {.since = now};
 }
 

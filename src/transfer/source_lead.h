@@ -1,11 +1,12 @@
-// How many times as quickly as the uplinks of its crowd a first source sends. Slots, offers and windows are made for a
-// link like all others; where the nodes pass on much less, the source has to send most copies itself, and its link is
-// the one to fill (docs/decisions/0085). Of all blobs together. A value.
+// How many times as quickly a first source hands a blob out as its crowd passes it on. Slots, offers and windows are
+// made for a link like all others; where the nodes pass on much less, the source has to send most copies itself, and
+// its link is the one to fill (docs/decisions/0085). Of all blobs together. A value.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <span>
 
 #include "base/ids.h"
 #include "base/instant.h"
@@ -14,12 +15,13 @@ namespace fastreg::transfer {
 
 class SourceLead {
   public:
-    /// A node says that it has a chunk of so many bytes which it was offered,
-    void on_first_copy(Instant now, const NodeId& at, std::uint64_t bytes);
-    /// or which it got elsewhere.
+    /// A node says that it has the first copy of a chunk of so many bytes, which was sent to it from here.
+    /// `crowd`: who downloads that blob, that node too.
+    void on_first_copy(Instant now, const NodeId& at, std::uint64_t bytes, std::span<const NodeId> crowd);
+    /// A node says that it has got a chunk elsewhere.
     void on_passed_on(const NodeId& to, std::uint64_t bytes);
-    /// A chunk is asked for, of a blob that was offered. Nobody tells of copies when that is over: the lead holds for
-    /// as long as the crowd keeps asking.
+    /// One of a crowd asks for a chunk of a blob that was offered. Nobody tells of copies when that is over: the lead
+    /// holds for as long as they keep asking.
     void on_asked(Instant now);
 
     /// 1 to kMost.
@@ -28,12 +30,18 @@ class SourceLead {
     static constexpr std::size_t kMost = 8;
 
   private:
+    /// Bytes, of one node.
+    struct Account {
+        std::uint64_t due = 0;  // first copies of its blobs, to whichever node
+        std::uint64_t own = 0;  // those that came to it
+        std::uint64_t got = 0;  // from others
+    };
     /// So many first copies that a node gets about 16 chunks from others meanwhile.
     struct Round {
         Instant since{};
         std::size_t first_copies = 0;
         std::uint64_t first_bytes = 0;
-        std::map<NodeId, std::uint64_t> passed_on{};  // bytes, by who got them
+        std::map<NodeId, Account> nodes{};
 
         [[nodiscard]] double lead() const;
     };
@@ -49,9 +57,9 @@ class SourceLead {
     std::size_t times_ = 1;
     Instant until_{};
     Round round_;
-    bool begun_ = false;  // one is over: in the first nobody has anything to pass on
-    double before_ = 0;   // the lead of the last one
-    Intake without_;      // of the last one without a lead
+    std::size_t unsettled_ = 1;  // rounds that do not count; in the first nobody has anything to pass on
+    double before_ = 0;          // the lead of the last one
+    Intake without_;             // of the last one without a lead
 };
 
 }  // namespace fastreg::transfer

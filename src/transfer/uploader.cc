@@ -102,7 +102,8 @@ void Uploader::start(Instant now, std::vector<Serve>::iterator next, Outbox& out
     serve.active = true;
     serve.started = now;
     const ChunkGrid grid(serve.ask.size);
-    const bool may_have_window = context_.near(serve.to) && context_.lead.times(now) == 1;
+    serve.by_lead = context_.lead.times(now) > 1;
+    const bool may_have_window = context_.near(serve.to) && !serve.by_lead;
     const auto window_rate = may_have_window ? context_.send_window.rate(now, grid.chunk_size()) : std::nullopt;
     serve.by_window = window_rate.has_value();
     out.push_back(ServeChunk{serve.to, serve.ask.request, serve.ask.digest, serve.ask.size, serve.ask.chunk,
@@ -151,7 +152,7 @@ std::optional<Uploader::Served> Uploader::on_served(Instant now, const NodeId& t
     if (ok) {
         usual_ = usual_.count() == 0 ? took : usual_ + (took - usual_) / 8;
         // Twenty that end together would look like a fast link.
-        if (!it->pressing) context_.send_window.on_served(now, served.bytes);
+        if (!it->pressing && !it->by_lead) context_.send_window.on_served(now, served.bytes);
         if (it->by_window) context_.send_window.on_served_by_window(served.bytes, took);
     }
     serves_.erase(it);

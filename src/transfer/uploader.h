@@ -50,6 +50,7 @@ class Uploader {
         bool pressing = false;  // its node is stalled, or all soon are: it may have a slot beyond the usual ones
         Instant started;
         bool by_window = false;  // see send_window.h
+        bool by_lead = false;    // see source_lead.h
     };
     [[nodiscard]] bool holds_slot(Instant now, const Serve& serve) const;
     /// It has a chunk under way that holds no slot any more: what else it asks for would stand behind that.

@@ -4,8 +4,10 @@
 #include <doctest/doctest.h>
 
 #include <algorithm>
+#include <vector>
 
 #include "swarm_sim.h"
+#include "transfer/offer_pace.h"
 
 namespace fastreg::transfer {
 namespace {
@@ -24,7 +26,9 @@ struct HeardOfCrowd {
                 for (std::size_t n = dead; n < nodes; ++n) lead.on_passed_on(node(n), passed_on * kChunkSizeMin);
                 now = now + 500ms;
             }
-            lead.on_first_copy(now, node(i % nodes), kChunkSizeMin);
+            std::vector<NodeId> crowd;
+            for (std::size_t n = i % crowds; n < nodes; n += crowds) crowd.push_back(node(n));
+            lead.on_first_copy(now, node(i % nodes), kChunkSizeMin, crowd);
         }
     }
     void begin(std::size_t passed_on) {
@@ -37,6 +41,7 @@ struct HeardOfCrowd {
 
     std::size_t nodes = 16;
     std::size_t dead = 0;
+    std::size_t crowds = 1;  // each of a blob of its own; the nodes are in them by turns
     SourceLead lead{};
     Instant now{1'000'000'000};
 };
@@ -82,6 +87,12 @@ TEST_CASE("it does not lead a crowd that keeps up, however small, or of which on
     }
 }
 
+TEST_CASE("nor two crowds that keep up, each with a blob of its own") {
+    HeardOfCrowd both{.crowds = 2};
+    both.begin(7);
+    CHECK(both.times() == 1);
+}
+
 TEST_CASE("one bad round makes no lead") {
     HeardOfCrowd crowd;
     crowd.begin(15);
@@ -95,6 +106,9 @@ TEST_CASE("a lead ends where the source only takes the place of others") {
     crowd.begin(5);
     REQUIRE(crowd.times() == 3);
     crowd.round(48, 3);  // each has two more from here, and two less from others
+    CHECK(crowd.times() == 1);
+    crowd.round(16, 1);  // offers of before
+    crowd.round(16, 5);
     CHECK(crowd.times() == 1);
 }
 
@@ -113,6 +127,12 @@ TEST_CASE("nodes with a quarter of an uplink get most of the blob from a quick s
     // With four slots it took 1.25 and 1.9 times the bound.
     CHECK(LopsidedSwarm(0.25, 4).run() < 1.17);
     CHECK(LopsidedSwarm(0.25, 8).run() < 1.45);
+}
+
+TEST_CASE("an offer that shares the uplink with 31 others is not slow for that") {
+    OfferPace pace;
+    for (int i = 1; i <= 16; ++i) pace.on_arrived(Instant{1} + i * 100ms, Instant{1}, SourceLead::kMost);
+    CHECK(pace.slow_after() > 32 * 100ms);
 }
 
 TEST_CASE("none of them stands when a quarter dies meanwhile") {

@@ -64,7 +64,10 @@ TEST_CASE("a source that leads its crowd has as many times the slots, and no win
     rig.context.send_window.on_asked(rig.now, 16);
     rig.ask(1, 1);
     CHECK(std::get<ServeChunk>(rig.out.back()).window_rate.has_value());
-    for (unsigned n = 0; n < 48; ++n) rig.context.lead.on_first_copy(rig.now, UploaderRig::node(n), kChunkSizeMin);
+    const std::vector gets_nothing{UploaderRig::node(1)};
+    for (int i = 0; i < 48; ++i) {
+        rig.context.lead.on_first_copy(rig.now, UploaderRig::node(2), kChunkSizeMin, gets_nothing);
+    }
     REQUIRE(rig.context.lead.times(rig.now) == 8);
     rig.ask(2, 1);
     CHECK_FALSE(std::get<ServeChunk>(rig.out.back()).window_rate.has_value());
