@@ -22,7 +22,7 @@ struct Instant {
     }
     /// Saturates at never().
     friend constexpr Instant operator+(Instant at, Duration span) {
-        if (at == never() || span.count() > never().ns - at.ns) return never();
+        if (at == never() || (at.ns > 0 && span.count() > never().ns - at.ns)) return never();
         return {at.ns + span.count()};
     }
     friend constexpr Instant operator-(Instant at, Duration span) { return {at.ns - span.count()}; }

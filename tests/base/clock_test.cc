@@ -17,6 +17,12 @@ TEST_CASE("never stays never") {
     CHECK(seconds_of(1500ms) == doctest::Approx(1.5));
 }
 
+TEST_CASE("a time before the clock's origin can be added to") {
+    // The look for an overflow had one itself, for a peer whose quarantine was taken back.
+    static_assert(Instant{} - 15s + 5s == Instant{-10'000'000'000});
+    CHECK(Instant{} - 15s + 20s == Instant{5'000'000'000});
+}
+
 TEST_CASE("the machine's clocks go forward") {
     // Milliseconds and nanoseconds are easily confused.
     const Instant a = monotonic_now();
