@@ -4,7 +4,7 @@ import re
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from harness import Mesh, check, equal, run_cases, until  # noqa: E402
+from harness import Mesh, check, digest_of, equal, run_cases, until  # noqa: E402
 from test_registry import admin  # noqa: E402
 from upstream import mirrored, pull  # noqa: E402
 
@@ -79,6 +79,17 @@ def test_what_a_mirrored_registry_answers_is_counted():
         upstream.away = 429
         until(lambda: mesh[1].get("/v2/team/app/manifests/v1").header("Warning"), "the tag is served as it was")
         equal((answers(429) > 0, answers("5xx"), stale()), (True, 0, 1), "while it refuses")
+
+
+def test_a_blob_that_all_want_of_a_registry_is_one_lease():
+    """Who sums the nodes' counters learns how often a fetcher had to be replaced."""
+    with mirrored(3) as (mesh, upstream):
+        layer = os.urandom(3 << 20)
+        upstream.push_manifest("team/app", "v1", [layer])
+        equal(mesh[1].get("/v2/team/app/manifests/v1").status, 200, "the manifest")
+        for number in (1, 2, 3):
+            equal(mesh[number].get(f"/v2/team/app/blobs/{digest_of(layer)}").status, 200, f"the layer at node {number}")
+        equal([count(mesh[number], "fastreg_upstream_leases_total") for number in (1, 2, 3)], [1, 0, 0], "leases")
 
 
 def test_requests_that_are_passed_on_are_counted():

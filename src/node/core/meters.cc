@@ -63,6 +63,8 @@ Meters::Meters(Metrics& m)
                        "Time that clients following an arriving blob waited for its next byte, after the first")),
       upstream_bytes(m.counter("fastreg_bytes_total", "",
                                "direction=\"in\",source=\"upstream\",transport=\"http\",zone=\"none\"")),
+      upstream_leases(m.counter("fastreg_upstream_leases_total",
+                                "Times that this node was chosen to fetch a blob from its registry for all")),
       ttfb(m.histogram("fastreg_http_ttfb_seconds",
                        "From the request for a blob that is not here to its first byte",
                        duration_bounds())),

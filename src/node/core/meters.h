@@ -52,6 +52,7 @@ struct Meters {
     Counter& duplicate_bytes;
     SecondsCounter& stalls;
     Counter& upstream_bytes;
+    Counter& upstream_leases;  // granted to this node; no renewals
     Histogram& ttfb;
     Histogram& probe_rtt;
     Counter& gc_whole;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/log.h"
+#include "node/core/meters.h"
 #include "node/downloads/first_hand_pull.h"
 #include "node/downloads/lease_times.h"
 
@@ -91,7 +92,8 @@ void FirstHand::on_lease(const directory::LeaseSaid& said) {
     } else if (!pull.terms.holds) {
         pull.terms.fence = 0;
     }
-    pull.terms.holds = true;
+    const bool anew = !std::exchange(pull.terms.holds, true);
+    if (Meters* meters = parts_.options.meters; meters != nullptr && anew) meters->upstream_leases.add();
     lead(digest, pull);
 }
 
