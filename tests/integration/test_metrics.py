@@ -89,7 +89,7 @@ def test_a_blob_that_all_want_of_a_registry_is_one_lease():
         equal(mesh[1].get("/v2/team/app/manifests/v1").status, 200, "the manifest")
         for number in (1, 2, 3):
             equal(mesh[number].get(f"/v2/team/app/blobs/{digest_of(layer)}").status, 200, f"the layer at node {number}")
-        equal([count(mesh[number], "fastreg_upstream_leases_total") for number in (1, 2, 3)], [1, 0, 0], "leases")
+        equal([count(mesh[number], "fastreg_upstream_leases_total{}") for number in (1, 2, 3)], [1, 0, 0], "leases")
 
 
 def test_requests_that_are_passed_on_are_counted():
