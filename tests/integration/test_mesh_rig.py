@@ -215,6 +215,17 @@ def test_the_others_finish_when_one_node_is_slow_or_its_disk_is_full():
         check(fault != "slow" or re.search("named: (slow|silent)", said), said)
 
 
+def test_slow_uplinks_are_shaped_and_in_the_bound():
+    """Else they would be measured against the time of their downlinks, or beat a bound that does not hold."""
+    rig = start("--rate", "20", "--uplink", "1", "--size", "2")
+    said = rig.communicate(timeout=120)[0]
+    equal(rig.returncode, 0, said)
+    link, bound = map(float, re.search(r"links of ([\d.]+) Mbit/s.* less than ([\d.]+) s", said).groups())
+    mbit = 2 * 8 * 1.048576
+    check(abs(bound - NODES * mbit / (link + NODES * link / 20)) < 0.1, f"the third term of the bound: {said}")
+    check(float(re.search(r"^fastreg +\S+ +\S+ +(\S+)", said, re.M)[1]) > 0.8, f"no node beats it by much: {said}")
+
+
 def test_a_node_whose_words_wait_for_seconds_in_its_uplink_finishes_too():
     """Its dials kept the queue full, and it cut its client's body."""
     survived("slow", "--nodes", "12", "--rate", "10", "--size", "4", "--at", "0.5")
