@@ -51,13 +51,15 @@ SourceLead::Intake SourceLead::intake(Instant now) const {
 
 void SourceLead::end_round(Instant now) {
     const Intake got = intake(now);
-    if (times_ == 1) without_ = got;
+    if (times_ == 1) intake_without_lead_ = got;
     // Where the downlinks are full, what this node sends more the others send less, and the lead would feed itself.
-    const bool crowds_out = without_.from_others - got.from_others > (got.from_here - without_.from_here) / 2;
-    if (crowds_out) unsettled_ = 1 + times_ / 2;  // until the offers that are on their way have arrived
-    const double lead = unsettled_ > 0 ? 1 : round_.lead();
-    if (unsettled_ > 0) --unsettled_;
-    const double sure = std::min(lead, std::exchange(before_, lead));
+    const double more_from_here = got.from_here - intake_without_lead_.from_here;
+    const double less_from_others = intake_without_lead_.from_others - got.from_others;
+    const bool crowds_out = less_from_others > more_from_here / 2;
+    if (crowds_out) rounds_to_skip_ = 1 + times_ / 2;  // until the offers that are on their way have arrived
+    const double lead = rounds_to_skip_ > 0 ? 1 : round_.lead();
+    if (rounds_to_skip_ > 0) --rounds_to_skip_;
+    const double sure = std::min(lead, std::exchange(last_lead_, lead));
     times_ = std::max(1UZ, static_cast<std::size_t>(std::round(sure)));
     round_ = {.since = now};
 }

@@ -57,9 +57,9 @@ class SourceLead {
     std::size_t times_ = 1;
     Instant until_{};
     Round round_;
-    std::size_t unsettled_ = 1;  // rounds that do not count; in the first nobody has anything to pass on
-    double before_ = 0;          // the lead of the last one
-    Intake without_;             // of the last one without a lead
+    std::size_t rounds_to_skip_ = 1;  // in the first nobody has anything to pass on
+    double last_lead_ = 0;
+    Intake intake_without_lead_;
 };
 
 }  // namespace fastreg::transfer
