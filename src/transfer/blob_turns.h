@@ -15,16 +15,17 @@ class BlobTurns {
     /// Requests that are outstanding.
     struct Load {
         std::size_t of_blob = 0;
+        std::size_t of_class = 0;  // see size_class.h
         std::size_t of_node = 0;
-        std::size_t wanted = 0;  // of the node, as this blob's pacing has it
+        std::size_t wanted = 0;  // of the size class, as this blob's pacing has it
         std::size_t most = 0;    // of the node, ever
         bool rests = false;      // see rest()
         bool owed = false;       // see owed_bytes.h
     };
-    /// Beyond what the node wants a blob has two places of its own, so that slower blobs cannot hold it up.
+    /// Beyond what its size class wants a blob has two places of its own, so that slower blobs cannot hold it up.
     [[nodiscard]] static bool has_room(const Load& load) {
         const std::size_t own = load.rests ? 0 : load.owed ? kEachOwed : kEachBlob;
-        return load.of_node < load.most && (load.of_node < load.wanted || load.of_blob < own);
+        return load.of_node < load.most && (load.of_class < load.wanted || load.of_blob < own);
     }
 
     /// A blob is crowded for so long after it was told Busy.

@@ -2,6 +2,8 @@
 // Inside the core only.
 #pragma once
 
+#include <algorithm>
+#include <functional>
 #include <map>
 #include <set>
 #include <string>
@@ -18,6 +20,7 @@
 #include "transfer/patience.h"
 #include "transfer/peer.h"
 #include "transfer/send_window.h"
+#include "transfer/size_class.h"
 #include "transfer/source_lead.h"
 #include "transfer/standstill.h"
 #include "transfer/unanswered.h"
@@ -36,9 +39,9 @@ struct Context {
     std::size_t near_members = 0;  // of these, in the own zone
     std::set<Digest> offering{};  // each chunk once: neighbours ask for what they are offered (seeder.h)
     RequestId last_request = 0;
-    std::size_t downloads = 0;     // under way
-    std::size_t in_flight = 0;     // requests that count in O
-    double seconds_per_byte = 0;   // of recent chunks; the first guess of a new download's tau
+    std::size_t downloads = 0;             // under way
+    BySizeClass<std::size_t> in_flight{};  // requests that count in O
+    double seconds_per_byte = 0;           // of recent chunks; the first guess of a new download's tau
     Instant any_chunk_stored_at{};
     Patience patience{};
     Standstill standstill{};
@@ -50,6 +53,7 @@ struct Context {
 
     [[nodiscard]] Peer& peer(const NodeId& id) { return peers.ensure(id, id); }
     [[nodiscard]] const Peer* find_peer(const NodeId& id) const { return peers.find(id); }
+    [[nodiscard]] std::size_t all_in_flight() const { return std::ranges::fold_left(in_flight, 0UZ, std::plus{}); }
     void on_request(Instant now, const NodeId& to) {
         peer(to).on_request(now);
         waited_for.insert(to);

@@ -94,6 +94,7 @@ class Download {
     bool request_one(Instant now, Outbox& out);
     /// Beside the requests of this node's other downloads, of which so many are `crowded` (blob_turns.h).
     [[nodiscard]] bool has_room(Instant now, std::size_t crowded) const;
+    [[nodiscard]] SizeClass size_class() const { return size_class_of(grid_.blob_size()); }
     [[nodiscard]] bool is_crowded(Instant now) const { return now < crowded_until_; }
     /// Not in a crowd: more requests would be refused there.
     [[nodiscard]] bool is_owed(Instant now) const { return owed.any(now) && !is_crowded(now); }

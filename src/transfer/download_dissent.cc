@@ -182,7 +182,7 @@ bool Download::land_kept(Instant now, Outbox& out) {
     const Request won = *std::exchange(won_, std::nullopt);
     if (!picker_.is_open(won.chunk)) return false;
     picker_.close(won.chunk);
-    Request& request = requests_.add(now, context_, won.from, won.chunk);
+    Request& request = requests_.add(now, context_, won.from, won.chunk, size_class());
     requests_.landed(context_, request);
     request.kept = true;
     out.push_back(order_for(request));

@@ -18,7 +18,8 @@ bool Download::has_room(Instant now, std::size_t crowded) const {
                        now < stored_at_ + BlobTurns::rest(crowded, pacing_.tau()) &&
                        std::ranges::none_of(swarm_.all(), offers);
     return BlobTurns::has_room({.of_blob = counted(),
-                                .of_node = context_.in_flight,
+                                .of_class = context_.in_flight[size_class()],
+                                .of_node = context_.all_in_flight(),
                                 .wanted = outstanding_limit(),
                                 .most = context_.options.outstanding_max,
                                 .rests = rests,

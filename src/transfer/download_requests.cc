@@ -30,7 +30,7 @@ Request& Download::begin_request(Instant now, const NodeId& node, ChunkIndex chu
     context_.pay_for(now, grid_.size_of(chunk));
     context_.near(node) ? near_first_.on_near_wanted(now) : near_first_.on_far_asked(now);
     picker_.close(chunk);
-    Request& request = requests_.add(now, context_, node, chunk);
+    Request& request = requests_.add(now, context_, node, chunk, size_class());
     request.extra = extra;
     if (!context_.near(node)) request.abroad = context_.abroad.on_asked(node, zone_share_.fraction());
     request.stalled = is_stalled(now, node);
@@ -107,7 +107,7 @@ void Download::on_busy(Instant now, const NodeId& from, const wire::Busy& messag
     pacing_.on_busy();
     crowded_until_ = now + BlobTurns::kCrowdedFor;
     context_.standstill.on_refusal_after(now - request->sent);
-    const bool other_blobs_come = context_.in_flight > requests_.counted();
+    const bool other_blobs_come = context_.all_in_flight() > requests_.counted();
     peer.avoid(now + pacing_.pause_after_busy(!offers && !requests_.any_half_way() && !other_blobs_come));
     end_request(message.request);
 }

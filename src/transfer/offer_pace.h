@@ -1,6 +1,6 @@
 // How many offers a first source keeps open, and how long it waits for each step of one. All follows three measured
 // times: that of a chunk on its uplink, the least from an offer to the request, and that from a chunk's first copy to
-// its second. Of all its blobs together. A value.
+// its second. Of all its blobs of one size class together. A value.
 #pragma once
 
 #include <cstddef>

@@ -10,14 +10,15 @@ std::size_t as_count(std::ptrdiff_t n) { return static_cast<std::size_t>(n); }
 
 }  // namespace
 
-Request& Requests::add(Instant now, Context& context, const NodeId& from, ChunkIndex chunk) {
+Request& Requests::add(Instant now, Context& context, const NodeId& from, ChunkIndex chunk, SizeClass size_class) {
     Request request;
     request.id = ++context.last_request;
     request.from = from;
     request.chunk = chunk;
+    request.size_class = size_class;
     request.sent = now;
     request.doubtful = context.peer(from).doubtful(now);
-    ++context.in_flight;
+    ++context.in_flight[size_class];
     context.on_request(now, from);
     all_.push_back(request);
     return all_.back();
@@ -46,7 +47,7 @@ void Requests::landed(Context& context, Request& request) {
 }
 
 void Requests::uncount(Context& context, Request& request) {
-    if (request.counted) --context.in_flight;
+    if (request.counted) --context.in_flight[request.size_class];
     request.counted = false;
 }
 

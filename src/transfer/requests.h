@@ -15,6 +15,7 @@ struct Request {
     RequestId id = 0;
     NodeId from;
     ChunkIndex chunk = 0;
+    SizeClass size_class = 0;
     Instant sent;
     std::uint64_t got = 0;   // bytes
     std::size_t abroad = 0;  // see load_abroad.h
@@ -34,7 +35,7 @@ struct Request {
 class Requests {
   public:
     /// References stay good until the next add() or remove().
-    Request& add(Instant now, Context& context, const NodeId& from, ChunkIndex chunk);
+    Request& add(Instant now, Context& context, const NodeId& from, ChunkIndex chunk, SizeClass size_class);
     void remove(Context& context, RequestId id);
     [[nodiscard]] Request* find(const NodeId& from, RequestId id);
     [[nodiscard]] std::vector<Request>& all() { return all_; }

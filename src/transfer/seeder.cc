@@ -31,8 +31,7 @@ Seeder::Seed& Seeder::seed_for(Instant now, const Digest& digest, std::uint64_t 
 }
 
 void Seeder::erase(std::map<Digest, Seed>::iterator it) {
-    context_.offering.erase(it->first);
-    std::erase(line_, it->first);
+    stop_offering(it->first, it->second);
     seeds_.erase(it);
 }
 
@@ -216,7 +215,7 @@ void Seeder::on_have(Instant now, const NodeId& from, const wire::Have& message,
         const bool is_news = note_copy(seed, leech->second, chunk);
         if (!seed.offering) continue;
         const auto first = is_news ? seed.first_copies.first_of_two(chunk) : std::nullopt;
-        if (first) pace_.on_passed_on(now - *first);
+        if (first) class_of(seed).pace.on_passed_on(now - *first);
         if (is_news) measure_lead(now, seed, from, chunk);
         on_arrived(now, seed, from, chunk);
     }

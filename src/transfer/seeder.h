@@ -1,13 +1,14 @@
 // The blobs that are whole here, or come from a registry to here first, and the nodes that download them from us.
 // While at least two do, each chunk is offered once, in index order, round robin, so that the first copies go to
 // different nodes; several whole copies share the chunks out. Afterwards this node is a source like any other. Blobs
-// take turns at the few offers that the uplink has room for. Which chunk, to whom, how many, for how long and who is
+// take turns at the few offers of their class (size_class.h). Which chunk, to whom, how many, for how long and who is
 // served without one is decided in first_copies.h, offer_turn.h, offer_pace.h and unoffered.h. Inside the core.
 #pragma once
 
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <set>
 #include <vector>
 
 #include "base/chunk_map.h"
@@ -17,6 +18,7 @@
 #include "transfer/offer_pace.h"
 #include "transfer/offer_times.h"
 #include "transfer/offer_turn.h"
+#include "transfer/size_class.h"
 #include "transfer/swarm.h"
 
 namespace fastreg::transfer {
@@ -114,9 +116,20 @@ class Seeder {
         Instant look_again = Instant::never();  // when nobody can be offered anything now
         Instant used;
 
+        [[nodiscard]] SizeClass size_class() const { return size_class_of(grid.blob_size()); }
         [[nodiscard]] bool still_comes(Instant now) const { return !here.full() && now < came + kNothingNew; }
     };
 
+    /// Of one size class.
+    struct Offering {
+        std::set<Digest> blobs;
+        std::deque<Digest> line;  // of those that are in_line
+        Digest first;             // with another one after a pause the pace is measured anew
+        OfferPace pace;
+    };
+
+    [[nodiscard]] Offering& class_of(const Seed& seed) { return classes_[seed.size_class()]; }
+    [[nodiscard]] const Offering& class_of(const Seed& seed) const { return classes_[seed.size_class()]; }
     Seed& seed_for(Instant now, const Digest& digest, std::uint64_t size);
     void erase(std::map<Digest, Seed>::iterator it);
     void add_leech(const Digest& digest, Seed& seed, const NodeId& node, const Neighbour& neighbour, Outbox& out);
@@ -135,19 +148,24 @@ class Seeder {
     void consider_offering(const Digest& digest, Seed& seed, Outbox& out);
     /// Not `for_good`: it begins again with the next crowd.
     void end_pass(const Digest& digest, Seed& seed, bool for_good, Outbox& out);
+    void stop_offering(const Digest& digest, Seed& seed);
+    /// Of its class; until that is measured, of the next larger one that is. A blob of few chunks never measures it.
+    [[nodiscard]] const OfferPace& pace_of(const Seed& seed) const;
+    /// For their turn, in any size class.
+    [[nodiscard]] bool blobs_wait() const;
     /// Each chunk has had its offer, and no other blob waits for its turn.
-    [[nodiscard]] bool all_offered(const Seed& seed) const { return line_.empty() && seed.first_copies.all_given(); }
+    [[nodiscard]] bool all_offered(const Seed& seed) const { return !blobs_wait() && seed.first_copies.all_given(); }
     [[nodiscard]] Instant lapses(const Seed& seed, const OpenOffer& offer) const;
     /// When one that was asked for is taken back, since its node has said nothing more.
     [[nodiscard]] Instant counts_as_lost(const Seed& seed, const OpenOffer& offer) const;
     /// Never, for one that was asked for or is ignored already.
-    [[nodiscard]] Instant counts_as_ignored(const OpenOffer& offer) const;
+    [[nodiscard]] Instant counts_as_ignored(const Seed& seed, const OpenOffer& offer) const;
     [[nodiscard]] std::size_t offers_that_wait(Instant now, const Seed& seed) const;
-    /// Of all blobs.
-    [[nodiscard]] std::size_t open_offers() const;
+    /// Of all blobs of its size class.
+    [[nodiscard]] std::size_t open_offers(const Seed& seed) const;
     [[nodiscard]] bool hoards(Instant now, const Seed& seed, const NodeId& node) const;
     [[nodiscard]] bool may_offer(Instant now, const Seed& seed) const;
-    [[nodiscard]] bool slow_one_is_tried() const;
+    [[nodiscard]] bool slow_one_is_tried(const Offering& offering) const;
     [[nodiscard]] bool passes_on(Instant now, const NodeId& node) const;
     [[nodiscard]] OfferTurn::Node standing_of(Instant now, const Seed& seed, const NodeId& node,
                                               const Leech& leech) const;
@@ -175,12 +193,10 @@ class Seeder {
 
     Context& context_;
     std::map<Digest, Seed> seeds_;
-    std::deque<Digest> line_;  // of the seeds that are in_line
+    BySizeClass<Offering> classes_;
     Keepers keepers_;  // until no blob is offered any more
     OfferTimes offer_times_;  // likewise
     NodeId last_offered_;   // of any blob; a new blob's round begins after that node
-    Digest first_offered_;  // with another one after a pause the pace is measured anew
-    OfferPace pace_;
 };
 
 }  // namespace fastreg::transfer

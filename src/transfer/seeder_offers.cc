@@ -1,5 +1,6 @@
 // What the first holders of a blob do while a crowd wants it: each chunk goes out once, to different nodes.
 #include <algorithm>
+#include <span>
 #include <utility>
 
 #include "transfer/seeder.h"
@@ -9,7 +10,7 @@ namespace fastreg::transfer {
 namespace {
 
 constexpr ChunkIndex kWorthOffering = 2;  // chunks; a single one is asked for without a map (docs/decisions/0078)
-/// More offers that wait. With the usual 4 they leave 2 of the 8 upload slots to readers of other, small blobs.
+/// More offers that wait. With the usual 4 they leave 2 of their 8 upload slots to readers of other blobs.
 constexpr std::size_t kForSeveralBlobs = 2;
 
 }  // namespace
@@ -24,13 +25,17 @@ void Seeder::consider_offering(const Digest& digest, Seed& seed, Outbox& out) {
     if (seed.offering || seed.pass_over) return;
     if (seed.grid.count() < kWorthOffering || !crowd(seed)) return;
     seed.offering = seed.was_offered = true;
+    Offering& offering = class_of(seed);
+    if (offering.blobs.empty()) {
+        if (std::exchange(offering.first, digest) != digest) offering.pace = {};
+        offering.pace.on_pause();
+    }
     if (context_.offering.empty()) {
-        if (std::exchange(first_offered_, digest) != digest) pace_ = {};
-        pace_.on_pause();
         keepers_ = {};
         offer_times_ = {};
         context_.lead = {};
     }
+    offering.blobs.insert(digest);
     context_.offering.insert(digest);
     seed.first_copies.begin_pass();
     for (auto& [node, leech] : seed.leeches) {
@@ -41,11 +46,27 @@ void Seeder::consider_offering(const Digest& digest, Seed& seed, Outbox& out) {
     }
 }
 
-void Seeder::end_pass(const Digest& digest, Seed& seed, bool for_good, Outbox& out) {
+void Seeder::stop_offering(const Digest& digest, Seed& seed) {
     seed.offering = false;
-    seed.pass_ended_since = true;
     context_.offering.erase(digest);
-    if (std::exchange(seed.in_line, false)) std::erase(line_, digest);
+    class_of(seed).blobs.erase(digest);
+    if (std::exchange(seed.in_line, false)) std::erase(class_of(seed).line, digest);
+}
+
+const OfferPace& Seeder::pace_of(const Seed& seed) const {
+    for (const Offering& offering : std::span(classes_).subspan(seed.size_class())) {
+        if (!offering.blobs.empty() && offering.pace.measured()) return offering.pace;
+    }
+    return class_of(seed).pace;
+}
+
+bool Seeder::blobs_wait() const {
+    return std::ranges::any_of(classes_, [](const Offering& offering) { return !offering.line.empty(); });
+}
+
+void Seeder::end_pass(const Digest& digest, Seed& seed, bool for_good, Outbox& out) {
+    stop_offering(digest, seed);
+    seed.pass_ended_since = true;
     seed.pass_over = for_good;
     seed.open.clear();
     seed.first_copies.end_pass();
@@ -55,59 +76,62 @@ void Seeder::end_pass(const Digest& digest, Seed& seed, bool for_good, Outbox& o
     }
 }
 
-Instant Seeder::counts_as_ignored(const OpenOffer& offer) const {
-    return offer.asked || offer.ignored ? Instant::never() : offer.since + pace_.ignored_after();
+Instant Seeder::counts_as_ignored(const Seed& seed, const OpenOffer& offer) const {
+    return offer.asked || offer.ignored ? Instant::never() : offer.since + pace_of(seed).ignored_after();
 }
 
 /// The chunk of a busy node is often slow, too; but that one tells of other chunks meanwhile.
 Instant Seeder::counts_as_lost(const Seed& seed, const OpenOffer& offer) const {
     const auto leech = seed.leeches.find(offer.to);
-    const auto after = pace_.lost_after();
+    const auto after = pace_of(seed).lost_after();
     if (!offer.asked || !after || leech == seed.leeches.end()) return Instant::never();
     return std::max(offer.since, leech->second.seen) + *after;
 }
 
 Instant Seeder::lapses(const Seed& seed, const OpenOffer& offer) const {
+    const OfferPace& pace = pace_of(seed);
     // With nothing else to send, a second copy costs nothing.
-    if (!offer.asked) return offer.since + (all_offered(seed) ? pace_.ignored_after() : pace_.ask_within());
-    return std::min(offer.since + pace_.arrive_within(), counts_as_lost(seed, offer));
+    if (!offer.asked) return offer.since + (all_offered(seed) ? pace.ignored_after() : pace.ask_within());
+    return std::min(offer.since + pace.arrive_within(), counts_as_lost(seed, offer));
 }
 
 std::size_t Seeder::offers_that_wait(Instant now, const Seed& seed) const {
     // While the blob comes from a registry, requests and acknowledgements queue behind those bytes.
     const std::size_t least = context_.options.offers_open * (seed.here.full() ? context_.lead.times(now) : 2) +
-                              (context_.offering.size() > 1 ? kForSeveralBlobs : 0);
-    return pace_.places(least);
+                              (class_of(seed).blobs.size() > 1 ? kForSeveralBlobs : 0);
+    return pace_of(seed).places(least);
 }
 
-std::size_t Seeder::open_offers() const {
+std::size_t Seeder::open_offers(const Seed& seed) const {
     std::size_t open = 0;
-    for (const Digest& digest : context_.offering) open += seeds_.at(digest).open.size();
+    for (const Digest& digest : class_of(seed).blobs) open += seeds_.at(digest).open.size();
     return open;
 }
 
 bool Seeder::hoards(Instant now, const Seed& seed, const NodeId& node) const {
     std::ptrdiff_t open = 0;
-    for (const Digest& blob : context_.offering) open += std::ranges::count(seeds_.at(blob).open, node, &OpenOffer::to);
+    for (const Digest& blob : class_of(seed).blobs) {
+        open += std::ranges::count(seeds_.at(blob).open, node, &OpenOffer::to);
+    }
     return static_cast<std::size_t>(open) * 2 >= offers_that_wait(now, seed) * OfferTurn::kUnconfirmedEach;
 }
 
 bool Seeder::may_offer(Instant now, const Seed& seed) const {
     const std::size_t most = offers_that_wait(now, seed);
-    // Of all blobs. With so many for each, requests would queue here until their nodes took this one for dead.
+    // Of its whole class. With so many for each blob, requests would queue until their nodes took this one for dead.
     std::size_t waiting = 0;
-    for (const Digest& digest : context_.offering) {
+    for (const Digest& digest : class_of(seed).blobs) {
         const Seed& one = seeds_.at(digest);
-        const Duration slow = std::min(pace_.slow_after(), one.slow_takers.slow_from());
+        const Duration slow = std::min(pace_of(seed).slow_after(), one.slow_takers.slow_from());
         for (const OpenOffer& offer : one.open) {
             if (!offer.served && !offer.ignored && now < offer.since + slow) ++waiting;
         }
     }
-    return waiting < most && open_offers() < most * OfferTurn::kUnconfirmedEach;
+    return waiting < most && open_offers(seed) < most * OfferTurn::kUnconfirmedEach;
 }
 
-bool Seeder::slow_one_is_tried() const {
-    return std::ranges::any_of(context_.offering, [&](const Digest& digest) {
+bool Seeder::slow_one_is_tried(const Offering& offering) const {
+    return std::ranges::any_of(offering.blobs, [&](const Digest& digest) {
         const Seed& seed = seeds_.at(digest);
         return std::ranges::any_of(seed.open, [&](const OpenOffer& offer) {
             return seed.slow_takers.is_slow(offer_times_.of(offer.to, seed.grid.chunk_size()));
@@ -138,7 +162,7 @@ OfferTurn Seeder::turn_of(Instant now, const Seed& seed) const {
     std::vector<OfferTurn::Node> nodes;
     nodes.reserve(seed.leeches.size());
     for (const auto& [node, leech] : seed.leeches) nodes.push_back(standing_of(now, seed, node, leech));
-    return {offers_that_wait(now, seed), nodes, slow_one_is_tried()};
+    return {offers_that_wait(now, seed), nodes, slow_one_is_tried(class_of(seed))};
 }
 
 std::map<NodeId, Seeder::Leech>::iterator Seeder::next_leech(Instant now, Seed& seed, const OfferTurn& turn,
@@ -175,7 +199,7 @@ bool Seeder::offer_one(Instant now, const Digest& digest, Seed& seed, Outbox& ou
         if (to == seed.leeches.end()) break;
         previous = to->first;
         const ChunkMap& has = to->second.has;
-        auto chunk = seed.first_copies.next(now, seed.here, has, pace_.pass_on_within(), keepers_);
+        auto chunk = seed.first_copies.next(now, seed.here, has, pace_of(seed).pass_on_within(), keepers_);
         if (!chunk && seed.here.full() && all_offered(seed) && context_.near(to->first)) {
             chunk = seed.first_copies.next_scarce(has, seed.leeches.size());
         }
@@ -190,11 +214,11 @@ bool Seeder::offer_one(Instant now, const Digest& digest, Seed& seed, Outbox& ou
 
 Instant Seeder::spreads_until(const Seed& seed) const {
     const auto taken = seed.first_copies.last_taken();
-    return line_.empty() || !taken ? Instant{} : *taken + pace_.slow_after();
+    return !blobs_wait() || !taken ? Instant{} : *taken + pace_of(seed).slow_after();
 }
 
 void Seeder::on_nothing_to_offer(Instant now, const Digest& digest, Seed& seed, Outbox& out) {
-    if (all_offered(seed)) pace_.on_pause();
+    if (class_of(seed).line.empty() && seed.first_copies.all_given()) class_of(seed).pace.on_pause();
     if (!seed.open.empty()) return;
     // Wait for the registry, and for those that let an offer lapse.
     seed.look_again = Instant::never();
@@ -214,19 +238,20 @@ void Seeder::on_nothing_to_offer(Instant now, const Digest& digest, Seed& seed, 
 
 void Seeder::pump(Instant now, const Digest& digest, Seed& seed, Outbox& out) {
     if (!seed.offering) return;
+    std::deque<Digest>& line = class_of(seed).line;
     if (crowd(seed)) {
-        if (!std::exchange(seed.in_line, true)) line_.push_back(digest);
+        if (!std::exchange(seed.in_line, true)) line.push_back(digest);
         seed.look_again = now + OfferPace::kSlowMin;  // the blobs in front of it may be deleted
     } else {
         end_pass(digest, seed, false, out);  // the last one asks for itself
     }
-    while (!line_.empty() && may_offer(now, seeds_.at(line_.front()))) {
-        const Digest next = line_.front();
+    while (!line.empty() && may_offer(now, seeds_.at(line.front()))) {
+        const Digest next = line.front();
         Seed& in_turn = seeds_.at(next);
-        line_.pop_front();
+        line.pop_front();
         in_turn.in_line = offer_one(now, next, in_turn, out);
         if (in_turn.in_line) {
-            line_.push_back(next);
+            line.push_back(next);
         } else {
             on_nothing_to_offer(now, next, in_turn, out);
         }
@@ -240,7 +265,7 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const wire::GetC
     Seed& seed = it->second;
     const auto leech = seed.leeches.find(from);
     if (leech != seed.leeches.end()) leech->second.hear(now);
-    if (seed.was_offered && leech != seed.leeches.end() && crowd(seed)) context_.lead.on_asked(now);
+    if (seed.was_offered && seed.here.full() && leech != seed.leeches.end() && crowd(seed)) context_.lead.on_asked(now);
     if (!seed.offering || leech == seed.leeches.end() || leech->second.declined) return Asked::freely;
     const auto is_young = [&](const OpenOffer& offer) { return now < offer.opened + UnofferedRequest::kCopyAlone; };
     UnofferedRequest request{.urgent = ask.urgent,
@@ -251,19 +276,19 @@ Seeder::Asked Seeder::on_asked(Instant now, const NodeId& from, const wire::GetC
                              .all_offered = all_offered(seed),
                              .between_offers = seed.open.empty(),
                              .waits_for_turn = seed.in_line || now < spreads_until(seed),
-                             .waits_for_registry = seed.still_comes(now) && line_.empty(),
-                             .open = open_offers(),
+                             .waits_for_registry = seed.still_comes(now) && !blobs_wait(),
+                             .open = open_offers(seed),
                              .asker_has_open = std::ranges::count(seed.open, from, &OpenOffer::to) > 0,
                              .young_one_open = std::ranges::any_of(seed.open, is_young),
                              .has_copy = seed.first_copies.copies(chunk) > 0,
                              .stalls_ended = seed.stalls_ended.size()};
-    const Instant fresh = now - request.time_to_pass_on(pace_, !line_.empty());
+    const Instant fresh = now - request.time_to_pass_on(pace_of(seed), blobs_wait());
     request.just_taken = seed.first_copies.taken_after(chunk, fresh);
     for (OpenOffer& offer : seed.open) {
         if (offer.chunk != chunk) continue;
         if (offer.to == from && offer.served) return Asked::freely;  // what it got did not hold
         if (offer.to == from) {
-            if (!offer.asked) pace_.on_answer(now - offer.since);
+            if (!offer.asked) class_of(seed).pace.on_answer(now - offer.since);
             offer.asked = true;
             offer.ignored = false;
             return Asked::offered;
@@ -325,7 +350,7 @@ void Seeder::on_arrived(Instant now, Seed& seed, const NodeId& at, ChunkIndex ch
         seed.first_copies.watch(now, chunk, at);
         const std::uint64_t chunk_size = seed.grid.chunk_size();
         if (seed.grid.size_of(chunk) == chunk_size) offer_times_.on_taken(at, chunk_size, now - offer->opened);
-        pace_.on_arrived(now, offer->opened, context_.lead.times(now));
+        class_of(seed).pace.on_arrived(now, offer->opened, seed.here.full() ? context_.lead.times(now) : 1);
     }
     close_offers(seed, at, chunk, true);
 }
@@ -347,7 +372,7 @@ void Seeder::on_lapsed(Instant now, Seed& seed, const OpenOffer& offer) {
     if (under_way && !offer.spare) seed.first_copies.watch(now, offer.chunk, offer.to);
     const auto lapsed = seed.leeches.find(offer.to);
     if (lapsed != seed.leeches.end()) lapsed->second.offer_from = now + 1s;
-    for (const Digest& digest : context_.offering) {  // or each blob would lose a place to it in turn
+    for (const Digest& digest : class_of(seed).blobs) {  // or each blob would lose a place to it in turn
         auto& leeches = seeds_.at(digest).leeches;
         const auto leech = leeches.find(offer.to);
         if (leech != leeches.end()) leech->second.mute = lost || leech->second.seen <= offer.since;
@@ -360,7 +385,7 @@ void Seeder::on_deadline(Instant now, Outbox& out) {
         Seed& seed = seeds_.at(digest);
         std::vector<OpenOffer> lapsed;
         for (OpenOffer& offer : seed.open) {
-            if (now >= counts_as_ignored(offer)) offer.ignored = true;
+            if (now >= counts_as_ignored(seed, offer)) offer.ignored = true;
             if (now >= lapses(seed, offer)) lapsed.push_back(offer);
         }
         for (const OpenOffer& offer : lapsed) on_lapsed(now, seed, offer);
@@ -374,7 +399,7 @@ Instant Seeder::next_deadline() const {
     for (const Digest& digest : context_.offering) {
         const Seed& seed = seeds_.at(digest);
         for (const OpenOffer& offer : seed.open) {
-            next = std::min({next, counts_as_ignored(offer), lapses(seed, offer)});
+            next = std::min({next, counts_as_ignored(seed, offer), lapses(seed, offer)});
         }
         if (seed.open.empty()) next = std::min(next, seed.look_again);
     }

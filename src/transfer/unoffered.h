@@ -14,7 +14,7 @@ struct UnofferedRequest {
     bool urgent = false;            // a reader waits for the chunk
     bool stalled = false;           // the node that asks (urgency.h), and it has got no chunk for that yet
     std::size_t open_to_asker = 0;  // offers that the node that asks was not sent yet
-    bool asker_hoards = false;      // its unconfirmed offers, of all blobs, are half of what may be open
+    bool asker_hoards = false;      // its unconfirmed offers, of its size class, are half of what may be open
 
     bool room = false;         // the source may open another offer
     bool all_offered = false;  // and has no chunk, of any blob, to make one of
@@ -23,7 +23,7 @@ struct UnofferedRequest {
     bool waits_for_turn = false;  // other blobs have the uplink, or this one's last chunk is still being passed on
 
     bool waits_for_registry = false;  // which has given some of this blob lately; and no blob waits for room to offer
-    std::size_t open = 0;             // offers of all blobs whose nodes have not yet said that they have the chunk
+    std::size_t open = 0;             // offers of its size class whose nodes have not yet said that they have it
     bool asker_has_open = false;      // one of them, of this blob, is to the node that asks
     bool young_one_open = false;      // one of them, of this blob, is younger than kCopyAlone
 

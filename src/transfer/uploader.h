@@ -1,12 +1,14 @@
 // The serving side: which request gets a slot, which waits, which is told to go elsewhere. Four active
 // chunks and no queue is within 0.005 of the best that was simulated; while at most two nodes ask,
-// requests wait instead, so that one reader of one source keeps its pipeline. Inside the core only.
+// requests wait instead, so that one reader of one source keeps its pipeline. All that is for each class of
+// size_class.h by itself. Inside the core only.
 #pragma once
 
 #include <cstdint>
 #include <vector>
 
 #include "transfer/context.h"
+#include "transfer/size_class.h"
 
 namespace fastreg::transfer {
 
@@ -45,21 +47,29 @@ class Uploader {
     struct Serve {
         NodeId to;
         wire::GetChunk ask;
+        SizeClass size_class = 0;
         bool active = false;
         bool offered = false;
         bool pressing = false;  // its node is stalled, or all soon are: it may have a slot beyond the usual ones
         Instant started;
         bool by_window = false;  // see send_window.h
         bool by_lead = false;    // see source_lead.h
+
+        [[nodiscard]] bool is_like(const Serve& other) const {
+            return to == other.to && size_class == other.size_class;
+        }
     };
     [[nodiscard]] bool holds_slot(Instant now, const Serve& serve) const;
     /// It has a chunk under way that holds no slot any more: what else it asks for would stand behind that.
     [[nodiscard]] bool stands(Instant now, const NodeId& node) const;
-    [[nodiscard]] Duration slow_after() const;
-    [[nodiscard]] std::size_t slots_in_use(Instant now) const;
-    [[nodiscard]] bool is_urgent(Instant now, const wire::GetChunk& ask) const;
+    [[nodiscard]] Duration slow_after(SizeClass size_class) const;
+    [[nodiscard]] BySizeClass<std::size_t> slots_in_use(Instant now) const;
+    [[nodiscard]] bool is_urgent(Instant now, const Serve& serve) const;
+    /// `in_use`: slots of its size class.
     [[nodiscard]] bool may_start(Instant now, std::size_t in_use, const Serve& serve) const;
-    [[nodiscard]] bool crowded(Instant now, const NodeId& from) const;
+    [[nodiscard]] bool crowded(Instant now, const Serve& asked) const;
+    /// To or from this node. They have no window, and keep the queues full: one beside them would get next to nothing.
+    [[nodiscard]] bool large_chunks_move(Instant now) const;
     /// Of those that wait and may start: of the first node in line with the fewest slots, an urgent one before others.
     [[nodiscard]] std::vector<Serve>::iterator next_in_turn(Instant now);
     void start(Instant now, std::vector<Serve>::iterator next, Outbox& out);
@@ -68,7 +78,7 @@ class Uploader {
 
     Context& context_;
     std::vector<Serve> serves_;  // the active ones, then the line of those that wait
-    Duration usual_{};  // from a chunk's start to its end; zero before the first
+    BySizeClass<Duration> usual_{};  // from a chunk's start to its end; zero before the first
 };
 
 }  // namespace fastreg::transfer

@@ -9,18 +9,23 @@
 namespace fastreg::transfer {
 
 TEST_CASE("a blob has two requests whatever the others hold, up to the node's limit") {
-    CHECK(BlobTurns::has_room({.of_blob = 3, .of_node = 3, .wanted = 4, .most = 64}));
-    CHECK(BlobTurns::has_room({.of_blob = 1, .of_node = 63, .wanted = 4, .most = 64}));
-    CHECK_FALSE(BlobTurns::has_room({.of_blob = 2, .of_node = 4, .wanted = 4, .most = 64}));
+    CHECK(BlobTurns::has_room({.of_blob = 3, .of_class = 3, .of_node = 3, .wanted = 4, .most = 64}));
+    CHECK(BlobTurns::has_room({.of_blob = 1, .of_class = 63, .of_node = 63, .wanted = 4, .most = 64}));
+    CHECK_FALSE(BlobTurns::has_room({.of_blob = 2, .of_class = 4, .of_node = 4, .wanted = 4, .most = 64}));
     CHECK_FALSE(BlobTurns::has_room({.of_blob = 0, .of_node = 64, .wanted = 4, .most = 64}));
+}
+
+TEST_CASE("the requests of another size class take none of its places, but count for the node's limit") {
+    CHECK(BlobTurns::has_room({.of_blob = 3, .of_class = 3, .of_node = 11, .wanted = 4, .most = 64}));
+    CHECK_FALSE(BlobTurns::has_room({.of_blob = 3, .of_class = 3, .of_node = 64, .wanted = 4, .most = 64}));
 }
 
 TEST_CASE("of many blobs in a crowd each rests after a chunk, unless the node has a place free") {
     CHECK(BlobTurns::rest(4, 100ms) == 0ms);
     CHECK(BlobTurns::rest(40, 100ms) == 3600ms);
     CHECK(BlobTurns::rest(4000, 100ms) == 6s);
-    CHECK_FALSE(BlobTurns::has_room({.of_node = 4, .wanted = 4, .most = 64, .rests = true}));
-    CHECK(BlobTurns::has_room({.of_node = 3, .wanted = 4, .most = 64, .rests = true}));
+    CHECK_FALSE(BlobTurns::has_room({.of_class = 4, .of_node = 4, .wanted = 4, .most = 64, .rests = true}));
+    CHECK(BlobTurns::has_room({.of_class = 3, .of_node = 3, .wanted = 4, .most = 64, .rests = true}));
 }
 
 namespace {

@@ -41,6 +41,7 @@ test('transfer', executable(
   'second_copies_test.cc',
   'send_window_test.cc',
   'serving_test.cc',
+  'size_class_test.cc',
   'slow_takers_test.cc',
   'source_choice_test.cc',
   'source_lead_test.cc',

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "core_rig.h"
 #include "swarm_sim.h"
 #include "transfer/offer_pace.h"
 
@@ -66,7 +67,54 @@ struct LopsidedSwarm {
     double bound;
 };
 
+/// A real core with a whole blob, and 16 nodes that want it and pass nothing on, until it has a lead.
+struct LeadingSource : CoreRig {
+    LeadingSource() : CoreRig(256) {
+        store.size = grid.blob_size();
+        for (unsigned n = 1; n <= 16; ++n) core.on_message(now, node(n), wire::Interest{digest, *store.size, 1}, out);
+        for (std::size_t taken = 0; sent<wire::Offer>().size() - taken < 16; ++taken) {
+            REQUIRE(taken < 200);
+            const auto [to, offer] = sent<wire::Offer>().at(taken);
+            core.on_message(now, to, wire::GetChunk{++requests, digest, offer.size, offer.chunk, false}, out);
+            now = now + 1ms;
+            core.on_served(now, to, requests, true, out);
+            core.on_message(now, to, wire::Have{digest, {offer.chunk}}, out);
+        }
+    }
+    /// Of 16 other nodes that ask for another blob.
+    std::size_t served_at_once() {
+        store.size = grid.blob_size();
+        out.clear();
+        for (unsigned n = 21; n <= 36; ++n) {
+            core.on_message(now, node(n), wire::GetChunk{++requests, Digest{}, grid.blob_size(), n, false}, out);
+        }
+        return all<ServeChunk>().size();
+    }
+
+    RequestId requests = 0;
+};
+
 }  // namespace
+
+TEST_CASE_FIXTURE(LeadingSource, "the crowd of a whole blob keeps a lead, and that of a registry's blob does not") {
+    bool of_registry = false;
+    SUBCASE("whole") {}
+    SUBCASE("of a registry") {
+        of_registry = true;
+        digest.value[1] = std::byte{1};
+        store.size.reset();
+        start(false);
+        for (unsigned n = 1; n <= 4; ++n) source(n, ChunkMap(grid.count()));
+        core.on_first_hand(now, digest, 0, Bytes(32), out);
+        REQUIRE(sent<wire::Map>().back().second.offering);
+    }
+    for (int i = 0; i < 3; ++i) {
+        now = now + 600ms;
+        core.on_message(now, node(4), wire::GetChunk{++requests, digest, grid.blob_size(), 0, false}, out);
+        core.on_message(now, node(4), wire::Cancel{requests}, out);
+    }
+    CHECK(served_at_once() == (of_registry ? 4 : 16));
+}
 
 TEST_CASE("a source leads a crowd that passes on a fraction of what it gives, from the third round on") {
     HeardOfCrowd crowd;
