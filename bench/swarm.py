@@ -43,6 +43,25 @@ class Blob(collections.namedtuple("Blob", "url digest data")):
             return cls(f"{url}/v2/{repository}/blobs/{digest}", digest, f.read())
 
 
+class Second:
+    """A blob that the first hosts ask their `nodes` for, `after` seconds into the fan-out of others."""
+
+    def __init__(self, nodes, blob, after):
+        self.work, self.blob, self.after = wanted_by_all(nodes, [blob]), blob, after
+        self.clients = []
+
+    def begin(self, hosts):
+        self.clients = [readers.Reader(host, blobs, self.after) for host, blobs in zip(hosts, self.work)]
+        return self.clients
+
+    def ratios(self, bound):
+        return [(client.end - client.begin) / bound for client in self.clients]
+
+    def outlasted(self, times):
+        """Then it was not beside the others for all of its time. `times`: of pull_everywhere()."""
+        return max(client.end for client in self.clients) > min(end for _, end in times)
+
+
 def arp_entries_max():
     """Entries of the kernel's ARP table; its default where that cannot be seen, as in a container."""
     path = pathlib.Path("/proc/sys/net/ipv4/neigh/default/gc_thresh3")
@@ -208,22 +227,24 @@ class Swarm:
         """The same for the hosts with slower links."""
         return max(self.bound(size, link), size / (link * self.slow.mbit / self.mbit))
 
-    def pull_everywhere(self, work, stagger=0.0, fault=None, links=None, retries=0, at_once=None):
+    def pull_everywhere(self, work, stagger=0.0, fault=None, links=None, retries=0, at_once=None, seconds=()):
         """What host `number` is to fetch is `work[number - 1]`, a list of Blob: all at once, or one host every `stagger`
         seconds. Each host's (begin, end) in seconds since the first began, None for one that `fault` (faults.py) has
         lost, and the share of the processors in use. Every byte is compared. `links`: downlinks.Downlinks to fill, where
         there is no fault; and `retries`: how often a client may then ask anew for a body that was cut.
-        `at_once`: blobs that a client has asked for at a time; else all."""
+        `at_once`: blobs that a client has asked for at a time; else all. `seconds`: of Second, where there is no fault."""
         if fault:
             fault.prepare(work)
-        rig.recycle_pages(self.rig.fast, sum(blob.size for blobs in work for blob in blobs), lasting=True)
+        wanted = [*work, *(blobs for second in seconds for blobs in second.work)]
+        rig.recycle_pages(self.rig.fast, sum(blob.size for blobs in wanted for blob in blobs), lasting=True)
         if fault:
             fault.begin(work)
             retries = fault.retries()
         clients = [readers.Reader(self.hosts[i + 1], blobs, i * stagger + SLOW_LEAD * (0 < self.slow.count <= i), retries, at_once)
                    for i, blobs in enumerate(work)]
+        later = [client for second in seconds for client in second.begin(self.hosts[1:])]
         busy, start = processors(), time.monotonic()
-        reading = in_background(lambda: readers.read_all(clients))
+        reading = in_background(lambda: readers.read_all(clients + later))
         lost = fault.watch(clients) if fault else ()
         for number in lost:
             clients[number - 1].given_up = not fault.lost_must_finish
@@ -237,9 +258,9 @@ class Swarm:
         if fault:
             fault.ask_nodes()
         reading.join()
-        for number, client in enumerate(clients, 1):
+        for client in clients + later:
             if client.error and not client.given_up:
-                raise RuntimeError(f"host {number}: {client.error}")
+                raise RuntimeError(f"host {self.hosts.index(client.ns)}: {client.error}")
         return [None if number in lost else (one.begin, one.end) for number, one in enumerate(clients, 1)], busy
 
     def body(self, number, i):

@@ -99,6 +99,14 @@ def test_blobs_of_a_few_chunks_three_at_a_time_do_not_all_come_from_their_source
     check(float(re.search(r"^fastreg(?: +\S+){3} +(\S+)", said, re.M)[1]) < 2, said)
 
 
+def test_blobs_of_two_size_classes_and_a_second_one_that_some_ask_for_meanwhile():
+    rig = start("--rate", "200", "--size", "130,2", "--second", "8", "--second-nodes", "2", "--at", "0.1")
+    said = rig.communicate(timeout=120 * PATIENCE)[0]
+    equal(rig.returncode, 0, said)
+    check(float(re.search(r"^fastreg +(\S+)", said, re.M)[1]) > 0.95, f"no node beats the bound of what it wants: {said}")
+    check(float(re.search(r"second blob +(\S+)", said)[1]) > 1, f"nor does the second blob: {said}")
+
+
 def test_two_zones_with_one_link_between_them():
     rig = start("--nodes", "8", "--rate", "20", "--size", "8", "--zone-link", "40")
     said = rig.communicate(timeout=120 * PATIENCE)[0]
