@@ -103,7 +103,7 @@ def test_blobs_of_two_size_classes_and_a_second_one_that_some_ask_for_meanwhile(
     rig = start("--rate", "200", "--size", "130,2", "--second", "8", "--second-nodes", "2", "--at", "0.1")
     said = rig.communicate(timeout=120 * PATIENCE)[0]
     equal(rig.returncode, 0, said)
-    check(float(re.search(r"^fastreg +(\S+)", said, re.M)[1]) > 0.95, f"no node beats the bound of what it wants: {said}")
+    check(float(re.search(r"^fastreg +(\S+)", said, re.M)[1]) > 0.95, f"no node beats its bound: {said}")
     check(float(re.search(r"second blob +(\S+)", said)[1]) > 1, f"nor does the second blob: {said}")
 
 
