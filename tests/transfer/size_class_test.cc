@@ -1,6 +1,8 @@
 // A small blob beside the fan-out of a large one. It took 11 times as long as alone, where 2 is an equal part.
 #include "transfer/size_class.h"
 
+#include <ranges>
+
 #include "core_rig.h"
 
 namespace fastreg::transfer {
@@ -86,6 +88,42 @@ TEST_CASE_FIXTURE(UnlikeBlobs, "the only one that wants a small blob is not turn
     CHECK(count<ServeChunk>(kSmall) == 4);
     core.on_served(now, node(1), 5, true, out);
     CHECK(count<ServeChunk>(kSmall) == 5);
+}
+
+TEST_CASE_FIXTURE(UnlikeBlobs, "a node's large requests that wait take no waiting place from its small ones") {
+    for (ChunkIndex chunk = 0; chunk < 36; ++chunk) is_asked(node(1), kLarge, chunk);
+    for (ChunkIndex chunk = 0; chunk < 6; ++chunk) is_asked(node(1), kSmall, chunk);
+    CHECK(sent<wire::Busy>().empty());
+}
+
+TEST_CASE_FIXTURE(UnlikeBlobs, "a slot for small chunks goes to who has fewest of those, whatever large ones it has") {
+    for (ChunkIndex chunk = 0; chunk < 4; ++chunk) is_asked(node(1), kLarge, chunk);
+    const RequestId ends = is_asked(node(2), kSmall, 0);
+    for (const unsigned n : {2U, 2U, 1U, 2U, 1U}) is_asked(node(n), kSmall, static_cast<ChunkIndex>(requests));
+    core.on_served(now, node(2), ends, true, out);
+    REQUIRE(count<ServeChunk>(kSmall) == 5);
+    CHECK(all<ServeChunk>().back().to == node(1));
+}
+
+TEST_CASE_FIXTURE(UnlikeBlobs, "who lets the offer of a small chunk lapse is still offered large ones") {
+    is_wanted_by_all(kLarge);
+    for (std::size_t taken = 0; taken < 4; ++taken) take(kLarge, taken);
+    store.size = kSmall;
+    for (const unsigned n : {7U, 8U}) core.on_message(now, node(n), wire::Interest{blob(kSmall), kSmall, 1}, out);
+    const std::size_t before = offers(kLarge).size();
+    std::vector<RequestId> open;
+    for (std::size_t nth = 4; nth < before; ++nth) {
+        const auto [to, offer] = offers(kLarge).at(nth);
+        open.push_back(is_asked(to, kLarge, offer.chunk));
+    }
+    wait(300ms);
+    for (std::size_t nth = 4; nth < before; ++nth) {
+        const auto [to, offer] = offers(kLarge).at(nth);
+        core.on_served(now, to, open.at(nth - 4), true, out);
+        core.on_message(now, to, wire::Have{offer.digest, {offer.chunk}}, out);
+    }
+    const auto later = offers(kLarge);
+    CHECK(std::ranges::count(later | std::views::drop(before) | std::views::keys, node(8)) == 1);
 }
 
 TEST_CASE_FIXTURE(UnlikeBlobs, "many small chunks are offered in the time of a large one, which is not late so") {
