@@ -227,22 +227,22 @@ class Swarm:
         """The same for the hosts with slower links."""
         return max(self.bound(size, link), size / (link * self.slow.mbit / self.mbit))
 
-    def pull_everywhere(self, work, stagger=0.0, fault=None, links=None, retries=0, at_once=None, seconds=()):
+    def pull_everywhere(self, work, stagger=0.0, fault=None, links=None, retries=0, at_once=None, second_blobs=()):
         """What host `number` is to fetch is `work[number - 1]`, a list of Blob: all at once, or one host every `stagger`
         seconds. Each host's (begin, end) in seconds since the first began, None for one that `fault` (faults.py) has
         lost, and the share of the processors in use. Every byte is compared. `links`: downlinks.Downlinks to fill, where
         there is no fault; and `retries`: how often a client may then ask anew for a body that was cut.
-        `at_once`: blobs that a client has asked for at a time; else all. `seconds`: of Second, where there is no fault."""
+        `at_once`: blobs that a client has asked for at a time; else all. `second_blobs`: of Second, where there is no fault."""
         if fault:
             fault.prepare(work)
-        wanted = [*work, *(blobs for second in seconds for blobs in second.work)]
+        wanted = [*work, *(blobs for second in second_blobs for blobs in second.work)]
         rig.recycle_pages(self.rig.fast, sum(blob.size for blobs in wanted for blob in blobs), lasting=True)
         if fault:
             fault.begin(work)
             retries = fault.retries()
         clients = [readers.Reader(self.hosts[i + 1], blobs, i * stagger + SLOW_LEAD * (0 < self.slow.count <= i), retries, at_once)
                    for i, blobs in enumerate(work)]
-        later = [client for second in seconds for client in second.begin(self.hosts[1:])]
+        later = [client for second in second_blobs for client in second.begin(self.hosts[1:])]
         busy, start = processors(), time.monotonic()
         reading = in_background(lambda: readers.read_all(clients + later))
         lost = fault.watch(clients) if fault else ()

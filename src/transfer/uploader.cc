@@ -25,7 +25,7 @@ bool Uploader::on_get_chunk(Instant now, const NodeId& from, const wire::GetChun
                 .pressing = message.stalled || precedence.only_copy,
                 .started = now};
     const auto waits = static_cast<std::size_t>(
-        std::ranges::count_if(serves_, [&](const Serve& s) { return !s.active && s.is_like(serve); }));
+        std::ranges::count_if(serves_, [&](const Serve& s) { return !s.active && s.same_node_and_class(serve); }));
     const bool starts = may_start(now, slots_in_use(now)[serve.size_class], serve);
     const bool may_wait = serve.offered || (!crowded(now, serve) && waits < context_.options.waiting_per_peer);
     if (of_asker >= context_.options.inbound_max || (!starts && !may_wait)) {
@@ -77,7 +77,8 @@ bool Uploader::may_start(Instant now, std::size_t in_use, const Serve& serve) co
     if (stands(now, serve.to)) return false;
     const std::size_t more = context_.options.upload_slots * (context_.lead.times(now) - 1);
     if (in_use < context_.options.upload_slots + more) return true;
-    const bool has_slot = std::ranges::any_of(serves_, [&](const Serve& s) { return s.active && s.is_like(serve); });
+    const bool has_slot =
+        std::ranges::any_of(serves_, [&](const Serve& s) { return s.active && s.same_node_and_class(serve); });
     if (serve.pressing && !has_slot && in_use < context_.options.upload_slots_stalled + more) return true;
     if (serve.offered) {  // all nodes wait for it, and stalled ones could keep coming
         const auto others = std::ranges::count_if(serves_, [&](const Serve& s) {
@@ -140,8 +141,8 @@ std::vector<Uploader::Serve>::iterator Uploader::next_in_turn(Instant now) {
     auto best_active = PTRDIFF_MAX;
     for (auto it = waiting; it != serves_.end(); ++it) {
         if (!may_start(now, in_use[it->size_class], *it)) continue;
-        const auto is_like = [&](const Serve& s) { return s.is_like(*it); };
-        const auto active_there = std::count_if(serves_.begin(), waiting, is_like);
+        const auto active_there =
+            std::count_if(serves_.begin(), waiting, [&](const Serve& s) { return s.same_node_and_class(*it); });
         const bool same_node = best != serves_.end() && best->to == it->to;
         const bool before_its_others = same_node && it->ask.urgent && !best->ask.urgent;
         if (active_there >= best_active && !before_its_others) continue;

@@ -55,7 +55,7 @@ class Uploader {
         bool by_window = false;  // see send_window.h
         bool by_lead = false;    // see source_lead.h
 
-        [[nodiscard]] bool is_like(const Serve& other) const {
+        [[nodiscard]] bool same_node_and_class(const Serve& other) const {
             return to == other.to && size_class == other.size_class;
         }
     };
