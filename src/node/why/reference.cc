@@ -79,13 +79,15 @@ void why_tag(const ReferenceFacts& reference, Causes& causes) {
                          (reference.tags.empty() ? "" : "; they have " + listed(reference.tags)) + "." +
                          last_refusal(reference),
                      std::string(kPullFromRegistry))
-            .with("tags", reference.tags);
+            .with("tags", reference.tags)
+            .with("owners", owner_names(reference));
     } else {
         causes.problem(cause::kTagUnknown,
                        reference.repository + " has no tag " + reference.tag +
                            (reference.tags.empty() ? ", and no other" : "; it has " + listed(reference.tags)) + ".",
                        "Push it, or pull one of those there are.")
-            .with("tags", reference.tags);
+            .with("tags", reference.tags)
+            .with("owners", owner_names(reference));
     }
 }
 
