@@ -56,16 +56,17 @@ bool Asker::take(Question& q, const wire::LookupReply& reply) const {
 bool Asker::ask_next(Instant now, RequestId request, Question& q, Outbox& out) {
     q.next_at = now + mesh_.table.in_a_crowd(mesh_.options.owner_timeout);
     if (q.to_ask.empty()) return !q.waiting.empty();
-    const auto owner = q.to_ask.front();
-    q.to_ask.erase(q.to_ask.begin());
-    q.waiting.push_back(owner);
-    out.emplace_back(
-        Send{owner, wire::Lookup{request, q.digest, q.intent == Intent::download}});
+    do {
+        q.waiting.push_back(q.to_ask.front());
+        q.to_ask.erase(q.to_ask.begin());
+        out.emplace_back(Send{q.waiting.back(), wire::Lookup{request, q.digest, q.intent == Intent::download}});
+    } while (!q.to_ask.empty() && mesh_.late.contains(now, q.waiting.back()));
     return true;
 }
 
 void Asker::on_reply(Instant now, const NodeId& from, const wire::LookupReply& message,
                      Outbox& out) {
+    mesh_.late.on_heard(from);
     const auto it = open_.find(message.request);
     if (it == open_.end() || it->second.digest != message.digest) return;
     Question& q = it->second;
@@ -89,6 +90,7 @@ void Asker::on_deadline(Instant now, Outbox& out) {
         const auto here = it++;
         Question& q = here->second;
         if (q.next_at > now) continue;
+        for (const NodeId& owner : q.waiting) mesh_.late.on_late(now, owner);
         if (q.to_ask.empty() && !q.authoritative && now < q.in_line_until) {
             q.next_at = q.in_line_until;
         } else if (q.to_ask.empty()) {  // the last one had its time as well

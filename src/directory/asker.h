@@ -41,7 +41,7 @@ class Asker {
 
     /// True when there is nothing more to wait for.
     [[nodiscard]] bool take(Question& q, const wire::LookupReply& reply) const;
-    /// Asks the next owner; false when none is left and nobody is waited for.
+    /// Asks the next owner, and more while those are late; false when none is left and nobody is waited for.
     bool ask_next(Instant now, RequestId request, Question& q, Outbox& out);
     void finish(Open::iterator it, Outbox& out);
 

@@ -39,6 +39,7 @@ void Directory::on_member(Instant now, const Member& member, Outbox& out) {
     std::optional<Member> before;
     if (const Member* known = p.mesh.table.find(member.id)) before = *known;
     const auto changes = p.mesh.table.on_member(now, member);
+    p.mesh.late.on_member(now, member);
     p.on_owner_changes(now, changes, out);
     p.keeper.on_member(now, member);
     p.announcer.on_member(now, member, out);

@@ -4,6 +4,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/late_owners.h"
 #include "base/owner_table.h"
 #include "base/random.h"
 #include "directory/types.h"
@@ -17,6 +18,7 @@ struct Mesh {
     Rng rng;
     OwnerTable table;
     RequestId last_request = 0;
+    LateOwners late{};
 
     [[nodiscard]] RequestId new_request() { return ++last_request; }
     [[nodiscard]] bool owns(ShardId shard) const { return table.owns(shard, self); }

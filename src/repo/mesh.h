@@ -8,6 +8,7 @@
 
 #include "base/hlc.h"
 #include "base/instant.h"
+#include "base/late_owners.h"
 #include "base/mutant.h"
 #include "base/owner_table.h"
 #include "base/random.h"
@@ -38,6 +39,7 @@ struct Mesh {
     std::map<NodeId, std::uint64_t> counted;  // candidates, as another one counts them
     /// It knows of nobody else, and had no row when one spoke to it as to an owner: it is no mesh of its own.
     bool newcomer = false;
+    LateOwners late{};  // for reads
 
     /// Those of `options`, or longer in a large mesh.
     [[nodiscard]] Duration hedge_delay() const { return table.in_a_crowd(options.hedge_delay); }

@@ -20,7 +20,8 @@ bool is_shared(const Query& query) { return !query.range || (query.limit == 1 &&
 
 std::string question_of(std::string_view repository, const Query& query) {
     std::string question(repository);
-    question += {'\0', query.range ? 'r' : '-', query.follow ? 'f' : '-', query.deleted ? 'd' : '-'};
+    question += {'\0', query.range ? 'r' : '-', query.follow ? 'f' : '-', query.deleted ? 'd' : '-',
+                 query.one_will_do ? '1' : '-'};
     return question + query.key;
 }
 
@@ -95,8 +96,14 @@ void Reader::round(Instant now, Read read, Outbox& out) {
     read.hedge_at = now + mesh_.hedge_delay();
     const auto it = open_.emplace(request, std::move(read)).first;
     ask_self(it->second);
+    go_on(now, it, out);
+}
+
+void Reader::go_on(Instant now, Open::iterator it, Outbox& out) {
     if (enough(it->second)) return join(now, it, out);
-    if (!give_up(it, out)) ask(request, it->second, 0, out);
+    const bool ends = one_does(now, it->second);
+    if (ends || !give_up(it, out)) ask(now, it->first, it->second, 0, out);  // late ones are heard for the next read
+    if (ends) join(now, it, out);
 }
 
 bool Reader::give_up(Open::iterator it, Outbox& out) {
@@ -106,6 +113,7 @@ bool Reader::give_up(Open::iterator it, Outbox& out) {
         return read.answers.contains(owner) || !mesh_.gone(owner);
     });
     if (owners.empty() || static_cast<std::size_t>(hoped) >= read_quorum(owners.size())) return false;
+    if (read.query.one_will_do && hoped > 0 && read.answers.empty()) return false;
     const auto ended = open_.extract(it);
     end(ended.mapped(), std::unexpected<Error>(missing(ended.mapped())), false, out);
     return true;
@@ -120,6 +128,12 @@ void Reader::ask_self(Read& read) const {
     read.views[mesh_.self] = mesh_.table.of(read.shard);
 }
 
+void Reader::note_late(Instant now, const Read& read) {
+    for (const NodeId& owner : read.waiting) {
+        if (now >= read.asked.at(owner) + mesh_.hedge_delay()) mesh_.late.on_late(now, owner);
+    }
+}
+
 void Reader::forget_others(Read& read) const {
     for (auto view = read.views.begin(); view != read.views.end();) {
         const auto at = view++;
@@ -130,7 +144,7 @@ void Reader::forget_others(Read& read) const {
     }
 }
 
-void Reader::ask(RequestId request, Read& read, std::size_t extra, Outbox& out) {
+void Reader::ask(Instant now, RequestId request, Read& read, std::size_t extra, Outbox& out) {
     const auto busy = [&](const NodeId& owner) { return read.answers.contains(owner) || read.waiting.contains(owner); };
     std::vector<NodeId> fresh;
     std::vector<NodeId> again;
@@ -140,7 +154,7 @@ void Reader::ask(RequestId request, Read& read, std::size_t extra, Outbox& out) 
         }
     }
     const auto send = [&](const NodeId& owner) {
-        read.asked.insert(owner);
+        read.asked[owner] = now;
         read.waiting.insert(owner);
         const auto& q = read.query;
         out.emplace_back(
@@ -148,8 +162,11 @@ void Reader::ask(RequestId request, Read& read, std::size_t extra, Outbox& out) 
                                       static_cast<std::uint32_t>(q.limit - read.rows.size()), q.follow}});
     };
     mesh_.rng.shuffle(fresh);
+    const auto counts = [&](const NodeId& owner) {
+        return read.answers.contains(owner) || (read.waiting.contains(owner) && !mesh_.late.contains(now, owner));
+    };
     const auto satisfied = [&] {
-        return mesh_.agreed(read.shard, read.views, busy,
+        return mesh_.agreed(read.shard, read.views, counts,
                             [&](std::size_t of) { return std::min(of, mesh_.voices_of_read(of) + extra); });
     };
     for (const auto& owner : fresh) {
@@ -164,6 +181,18 @@ bool Reader::enough(const Read& read) const {
     return mesh_.agreed(
         read.shard, read.views, [&](const NodeId& owner) { return read.answers.contains(owner); },
         [&](std::size_t of) { return mesh_.voices_of_read(mutant(Mutant::read_quorum_of_one) ? 1 : of); });
+}
+
+bool Reader::one_does(Instant now, const Read& read) const {
+    if (!read.query.one_will_do || read.answers.empty()) return false;
+    const auto has_it = [&](const auto& entry) {
+        return std::ranges::any_of(entry.second.rows, [&](const Row& r) { return !r.tombstone && !mesh_.outlived(r); });
+    };
+    if (!read.query.range && (read.heard_of_delete || !std::ranges::all_of(read.answers, has_it))) return false;
+    return std::ranges::all_of(mesh_.owners_of(read.shard, read.views), [&](const NodeId& owner) {
+        const bool cannot = owner == mesh_.self || !mesh_.table.reachable(owner) || read.trouble.contains(owner);
+        return read.answers.contains(owner) || mesh_.late.contains(now, owner) || cannot;
+    });
 }
 
 bool Reader::plausible(const Read& read, const Replica::Answer& answer) {
@@ -192,6 +221,7 @@ bool Reader::plausible(const Read& read, const Replica::Answer& answer) {
 
 void Reader::on_reply(Instant now, const NodeId& from, const wire::RepoGetReply& reply,
                       Outbox& out) {
+    mesh_.late.on_heard(from);
     const auto it = open_.find(reply.request);
     if (it == open_.end() || !it->second.asked.contains(from)) return;
     Read& read = it->second;
@@ -202,6 +232,7 @@ void Reader::on_reply(Instant now, const NodeId& from, const wire::RepoGetReply&
         for (const auto& row : answer.rows) {
             // Only moves the clock; what an owner has stored is true, whatever its stamp.
             static_cast<void>(mesh_.hlc.observe(mesh_.wall_ms, row.hlc).has_value());
+            read.heard_of_delete |= row.tombstone;
         }
         read.answers.emplace(from, std::move(answer));
         read.views[from] = reply.owners;
@@ -214,15 +245,20 @@ void Reader::on_reply(Instant now, const NodeId& from, const wire::RepoGetReply&
         read.trouble[from] = "answered something else";
     }
     ask_self(read);
+    if (read.query.one_will_do) return go_on(now, it, out);  // the last one that lives may have said no
     if (enough(read)) return join(now, it, out);
-    ask(it->first, read, 0, out);
+    ask(now, it->first, read, 0, out);
 }
 
-void Reader::on_unreachable(Instant, const NodeId& node, Outbox& out) {
+void Reader::on_unreachable(Instant now, const NodeId& node, Outbox& out) {
     for (auto it = open_.begin(); it != open_.end();) {
         const auto at = it++;
         if (at->second.waiting.erase(node) > 0) at->second.trouble[node] = "not reachable";
-        if (!give_up(at, out) && at->second.trouble.contains(node)) ask(at->first, at->second, 0, out);
+        if (one_does(now, at->second)) {
+            join(now, at, out);
+        } else if (!give_up(at, out) && at->second.trouble.contains(node)) {
+            ask(now, at->first, at->second, 0, out);
+        }
     }
 }
 
@@ -241,6 +277,7 @@ void Reader::drop_unagreed(const Read& read, Winners& winners) {
 void Reader::join(Instant now, Open::iterator it, Outbox& out) {
     Read read = std::move(it->second);
     open_.erase(it);
+    const bool of_one = !enough(read);
     // Behind the smallest last key of the truncated answers somebody may have rows unseen.
     std::optional<std::string> bound;
     for (const auto& [node, answer] : read.answers) {
@@ -293,7 +330,7 @@ void Reader::join(Instant now, Open::iterator it, Outbox& out) {
         return end(read, std::unexpected<Error>(missing(read)), false, out);
     }
     auto rows = std::move(read.rows);
-    end(read, std::move(rows), read.query.range && more, out);
+    end(read, std::move(rows), read.query.range && (more || of_one), out);
 }
 
 void Reader::repair(const std::map<NodeId, std::vector<Row>>& repairs, Outbox& out) {
@@ -352,9 +389,10 @@ void Reader::on_deadline(Instant now, Outbox& out) {
         const auto it = open_.find(request);
         if (it == open_.end()) continue;
         Read& read = it->second;
+        note_late(now, read);
         forget_others(read);
         ask_self(read);
-        if (enough(read)) {
+        if (enough(read) || one_does(now, read)) {
             join(now, it, out);
         } else if (read.deadline <= now) {
             const auto ended = open_.extract(it);
@@ -367,7 +405,7 @@ void Reader::on_deadline(Instant now, Outbox& out) {
                 for (const auto& owner : read.waiting) read.trouble[owner] = "no answer";
                 read.waiting.clear();
             }
-            ask(request, read, 1, out);
+            ask(now, request, read, 1, out);
         }
     }
     ask_next(now, out);

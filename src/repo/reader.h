@@ -36,9 +36,10 @@ class Reader {
         std::size_t cost = 0;
         std::map<NodeId, Replica::Answer> answers;  // of this round
         std::map<NodeId, std::vector<NodeId>> views;  // the owners as those who answered counted them
-        std::set<NodeId> asked;
+        std::map<NodeId, Instant> asked;  // last
         std::set<NodeId> waiting;  // of those asked
         int hedges = 0;
+        bool heard_of_delete = false;  // in an answer, which may have been forgotten since
         std::map<NodeId, std::string> trouble;  // asked, and could not answer
         Instant deadline;
         Instant last_round;  // of a range: no further one begins then
@@ -55,14 +56,20 @@ class Reader {
     /// the next on_deadline(), at once, when what the loop had to do already has brought more of them.
     void let_next(const Read& read);
     void ask_next(Instant now, Outbox& out);
+    void note_late(Instant now, const Read& read);
     void ask_self(Read& read) const;
-    /// Asks until as many owners as the quorum needs have answered or are waited for, plus `extra`.
-    void ask(RequestId request, Read& read, std::size_t extra, Outbox& out);
+    /// Asks until as many owners as the quorum needs have answered or are waited for, plus `extra`. Late ones do
+    /// not count.
+    void ask(Instant now, RequestId request, Read& read, std::size_t extra, Outbox& out);
     [[nodiscard]] bool enough(const Read& read) const;
+    /// Query::or_of_one(): what it asks for was said, and no more owners are to be expected.
+    [[nodiscard]] bool one_does(Instant now, const Read& read) const;
     /// What was said by another count of the owners than this node's is asked for again: the counts meet.
     void forget_others(Read& read) const;
     /// Too many owners are gone for this read to end well. Ends it.
     bool give_up(Open::iterator it, Outbox& out);
+    /// Ends the read, well or not, or asks who is needed.
+    void go_on(Instant now, Open::iterator it, Outbox& out);
     /// Joins the answers of a round; ends the read or starts the next round.
     void join(Instant now, Open::iterator it, Outbox& out);
     /// A manifest's row counts when all who answered gave one: else somebody's tag points elsewhere, or it does not

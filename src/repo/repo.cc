@@ -140,6 +140,7 @@ void Repo::on_member(Instant now, const Member& member, Outbox& out) {
     const bool was_reachable = p.mesh.table.reachable(member.id);
     if (member.reachable()) p.mesh.met.insert(member.id);
     const auto changes = p.mesh.table.on_member(now, member);
+    p.mesh.late.on_member(now, member);
     if (member.state == MemberState::left && !changes.empty()) {
         p.mesh.both_until = now + kDeadOwnerGrace;
         if (p.sync.copying() == 0) p.mesh.no_survivor_until = now + kDeadOwnerGrace;

@@ -57,6 +57,7 @@ struct Query {
     std::size_t limit = 1;  // rows at most, 1..kQueryLimitMax
     bool follow = false;    // one key: a tag's, see tag()
     bool deleted = false;   // rows that say "deleted" are answered, too, as tombstones
+    bool one_will_do = false;  // see or_of_one()
 
     [[nodiscard]] static Query one(std::string key) { return {false, std::move(key), {}, 1, false}; }
     [[nodiscard]] static Query one_even_deleted(std::string key) {
@@ -68,6 +69,13 @@ struct Query {
     /// The row of a tag, behind that of the manifest it points at if the same owners agree on both: one question
     /// instead of two. Else the tag's alone; whether there is a manifest is then a question of its own.
     [[nodiscard]] static Query tag(std::string key) { return {false, std::move(key), {}, 2, true}; }
+
+    /// The same, but where all owners but one are gone or late, that one's word is taken, though it may have missed a
+    /// write (docs/decisions/0087). Of a key only that it is there; of a range whatever it has, with GetDone::more.
+    [[nodiscard]] Query or_of_one(this Query query) {
+        query.one_will_do = true;
+        return query;
+    }
 };
 
 inline constexpr std::size_t kQueryLimitMax = 10'000;
@@ -154,7 +162,7 @@ struct GetDone {
     Token token = 0;
     /// Live rows (unless Query::deleted), ascending by key; a key that is not there is an empty list, not an error.
     Result<std::vector<Row>> rows;
-    bool more = false;  // range: there may be rows behind the last one
+    bool more = false;  // range: there may be rows behind the last one, or at owners that did not answer
 };
 
 using Action = std::variant<Send, Persist, Drop, PutDone, GetDone>;

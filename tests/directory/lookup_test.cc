@@ -89,6 +89,28 @@ TEST_CASE("a dead owner costs a moment, not the answer") {
     }
 }
 
+TEST_CASE("an owner that hangs costs that moment once, and a suspected one nothing") {
+    Net net(6);
+    for (std::uint64_t n = 0; n < 6; ++n) net.start(n);
+    net.run_for(3s);
+    for (std::uint64_t i = 0; i < 30; ++i) net.have(0, blob(i), HolderKind::cache);
+    net.run_for(1s);
+    net.silent.insert(node_id(3));
+    int expected = 1;
+    SUBCASE("nobody has noticed") {}
+    SUBCASE("it is suspected") {
+        net.declare(3, MemberState::suspect);
+        expected = 0;
+    }
+    int waited = 0;
+    for (std::uint64_t i = 0; i < 30; ++i) {
+        const auto begin = net.now;
+        CHECK(names(net.look_up(1, blob(i)), 0));
+        waited += net.now - begin >= Options{}.owner_timeout ? 1 : 0;
+    }
+    CHECK(waited == expected);
+}
+
 TEST_CASE("no owner answers: the error says who was asked") {
     Net net(7);
     for (std::uint64_t n = 0; n < 4; ++n) net.start(n);
