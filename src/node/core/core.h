@@ -116,6 +116,8 @@ class Core final : private transfer::LocalBlobs {
     /// Whether requests for repositories can be answered: the node has met its mesh, or is one alone, and has copied
     /// once what it owns. The error says what is waited for; copying is, for the grace of an owner at most.
     [[nodiscard]] Status ready() const;
+    /// The first half of that. Without it no row is read or written.
+    [[nodiscard]] Status may_speak() const;
     [[nodiscard]] Instant now() const { return parts_.now(); }
     [[nodiscard]] std::uint64_t wall_ms() const { return parts_.net.wall_ms(); }
     [[nodiscard]] const CoreOptions& options() const { return parts_.options; }
@@ -171,7 +173,6 @@ class Core final : private transfer::LocalBlobs {
     void save_new_peers();
     /// `then`: also when the disk has refused them.
     void save_peers(std::function<void()> then = {});
-    [[nodiscard]] Status may_speak() const;
     /// It may not speak yet, but has only just begun to dial its seeds: a question is worth keeping.
     [[nodiscard]] bool about_to_join() const;
     void note_caught_up();

@@ -17,6 +17,7 @@ namespace {
 constexpr Duration kManifestKnown = 10s;  // who asked for it in the same moment reads its row
 constexpr Duration kForGood = 1h;         // of a tag that is looked up once
 constexpr Duration kRefusalLives = 3s;    // or "no such thing": who has just pushed it there waits no longer
+constexpr Duration kMarksLate = 300ms;    // all three owners were asked, and have had 100 ms at least
 constexpr std::size_t kLinksReadMax = 128;  // at a time; few manifests have more than forty blobs
 constexpr std::uint64_t kRenewAfterMs = 10ULL * 24 * 3600 * 1000;  // of the 30 days that rows live
 
@@ -382,13 +383,28 @@ void Mirror::mark(const std::string& repository, const std::set<Digest>& blobs, 
 
 void Mirror::prove(const std::string& repository, const Digest& digest, const repo::BlobLinkValue& link, Done done) {
     if (!link.manifest) return done({});
-    marks_.look(rows_in(site_of(repository)), digest, [=, this, done = std::move(done)](Result<bool> others) {
-        if (!others) return done(std::unexpected<Error>(others.error()));
-        *others ? want_blob(repository, digest, done) : done({});  // after that its row names no manifest
+    const auto open = std::make_shared<Done>(std::move(done));
+    const Done end = [open](const Status& said) {
+        if (const auto first = std::exchange(*open, nullptr)) first(said);
+    };
+    marks_.look(rows_in(site_of(repository)), digest, [=, this](Result<bool> others) {
+        if (!others) return end(std::unexpected<Error>(others.error()));
+        *others && *open ? ask_for_blob(repository, digest, Ends::with_upstream, end) : end({});
+    });
+    core_.later(kMarksLate + core_.time_in_line(), [=, this] {
+        if (!*open) return;
+        ask_for_blob(repository, digest, Ends::with_upstream, [end](const Status& said) {
+            if (said) end(said);  // else the owners may yet say that there is no mark
+        });
     });
 }
 
 void Mirror::want_blob(const std::string& repository, const Digest& digest, Done done) {
+    ask_for_blob(repository, digest, Ends::with_rows, std::move(done));
+}
+
+/// After that its row names no manifest.
+void Mirror::ask_for_blob(const std::string& repository, const Digest& digest, Ends ends, Done done) {
     const std::string key = repository + " blob " + digest.str();
     questions_.ask(key, kManifestKnown, std::move(done), [=, this] {
         origin_of(repository).blob_size(upstream_name(repository), digest, [=, this](Result<std::uint64_t> size) {
@@ -396,10 +412,24 @@ void Mirror::want_blob(const std::string& repository, const Digest& digest, Done
             mark(repository, {digest}, [=, this](const Status& marked) {
                 if (!marked) return answer(key, marked, {});
                 const repo::BlobLinkValue link = link_to(repository, *size);
-                core_.write_rows(
-                    repository, {{repo::blob_key(digest), link.encode()}},
-                    [=, this](const Status& written) { answer(key, written, kManifestKnown); });
+                core_.write_rows(repository, {{repo::blob_key(digest), link.encode()}}, [=, this](const Status&) {
+                    if (ends == Ends::with_rows) answer(key, {}, kManifestKnown);
+                });
+                if (ends == Ends::with_upstream) answer(key, {}, kManifestKnown);
             });
+        });
+    });
+}
+
+void Mirror::size_of_blob(const std::string& repository, const Digest& digest, Origin::OnSize done) {
+    if (const Status may = questions_.may_ask(repository); !may) return done(std::unexpected<Error>(may.error()));
+    origin_of(repository).blob_size(upstream_name(repository), digest, [=, this](const Result<std::uint64_t>& size) {
+        if (!size) {
+            hear_refusal(repository, size.error());
+            return done(size);
+        }
+        mark(repository, {digest}, [=](const Status& marked) {
+            marked ? done(size) : done(std::unexpected<Error>(marked.error()));
         });
     });
 }

@@ -66,10 +66,13 @@ class Mirror {
     void want(const std::string& repository, const registry::Reference& reference, Done done);
     /// want() said that it is there, and the rows do not have it.
     void doubt(const std::string& repository, const registry::Reference& reference);
-    /// The same for a blob that no manifest named yet.
+    /// Upstream has this blob, and the rows say so unless their owners are away.
     void want_blob(const std::string& repository, const Digest& digest, Done done);
+    /// For want of those rows: this node asks upstream by itself. Bytes.
+    void size_of_blob(const std::string& repository, const Digest& digest, Origin::OnSize done);
     /// A manifest of this repository names the blob, which is no proof that the repository has it: where a credential
-    /// for another one brought the blob into the mesh, the registry is asked. An error: it does not say so.
+    /// for another one brought the blob into the mesh, the registry is asked, and also where the owners
+    /// of such marks are late. An error: it does not say so.
     void prove(const std::string& repository, const Digest& digest, const repo::BlobLinkValue& link, Done done);
     /// A small part of a blob of `size` bytes, before all that is in front of it; see ranges_first.h.
     void range_first(const std::string& repository, const Digest& digest, std::uint64_t size, http::ByteRange part,
@@ -99,6 +102,8 @@ class Mirror {
     void refuse(const std::string& repository, const std::string& key, const Error& error, bool known);
     /// Whether it wants to be left alone, or did not answer at all.
     void hear_refusal(const std::string& repository, const Error& error);
+    enum class Ends { with_upstream, with_rows };
+    void ask_for_blob(const std::string& repository, const Digest& digest, Ends ends, Done done);
     void check_tag(const std::string& repository, const std::string& tag, const std::string& key, Duration lives);
     void fetch(const std::string& repository, const Digest& digest, const std::string& key);
     void renew_manifest(const std::string& repository,

@@ -9,9 +9,9 @@ namespace r = registry;
 
 void Service::get_blob(r::GetBlob ask, OnAnswer answer) {
     const std::string repository = ask.name.repository;
-    const std::string key = repo::blob_key(ask.digest);
+    const repo::Query row = repo::Query::one(repo::blob_key(ask.digest));
     core_.read_rows(
-        repository, repo::Query::one(key), Core::Wait::behind_chunks,
+        repository, ask.head ? row : row.or_of_one(), Core::Wait::behind_chunks,
         [this, ask = std::move(ask), answer = std::move(answer)](Result<std::vector<repo::Row>> rows, bool) {
             if (!rows) return say(answer, refusal(rows.error(), r::ErrorCode::blob_unknown));
             if (rows->empty()) {

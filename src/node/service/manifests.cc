@@ -49,7 +49,7 @@ void Service::get_manifest(r::GetManifest ask, OnAnswer answer) {
 void Service::send_manifest(const Name& name, const Digest& digest, bool head,
                             const std::string& if_none_match, OnAnswer answer) {
     core_.read_rows(
-        name.repository, repo::Query::one(repo::manifest_key(digest)),
+        name.repository, repo::Query::one(repo::manifest_key(digest)).or_of_one(),
         [this, name, digest, head, if_none_match, answer = std::move(answer)](
             Result<std::vector<repo::Row>> rows, bool) {
             if (!rows) return say(answer, refusal(rows.error(), r::ErrorCode::manifest_unknown));

@@ -76,20 +76,28 @@ const r::Answer& stopping() {
     return answer;
 }
 
+/// A deleted one, too: who deleted the last image of a name does not want a stranger's in its place.
+repo::Query any_row() {
+    repo::Query any = repo::Query::prefix({}, {}, 1);
+    any.deleted = true;
+    return any;
+}
+
 }  // namespace
 
-void Service::resolve(const Name& name, Sight sight, Core::Wait wait, std::function<void(Result<Resolved>)> then) {
+std::optional<std::string> Service::at_default_upstream(const Name& name, Sight sight) const {
+    const bool plain = name.registry.empty() && name.ns.empty() && !name.repository.starts_with(r::kOwnMark);
+    return plain && sight.default_upstream ? mirror_->rows_of_default(name.repository, sight.for_users) : std::nullopt;
+}
+
+void Service::resolve(const Name& name, Sight sight, Core::Wait wait, OnResolved then) {
     if (!name.registry.empty() || !name.ns.empty()) {
         return then(Resolved{*mirror_->rows_of(name, sight.for_users), true});
     }
-    const bool may_be_theirs = sight.default_upstream && !name.repository.starts_with(r::kOwnMark);
-    auto theirs = may_be_theirs ? mirror_->rows_of_default(name.repository, sight.for_users) : std::nullopt;
+    auto theirs = at_default_upstream(name, sight);
     if (!theirs) return then(Resolved{name.repository, false});
-    // A deleted row says so, too: who deleted the last image of a name does not want a stranger's in its place.
-    repo::Query any = repo::Query::prefix({}, {}, 1);
-    any.deleted = true;
     core_.read_rows(name.repository,
-                    any,
+                    any_row(),
                     wait,
                     [this, ours = name.repository, theirs = std::move(*theirs), then = std::move(then)](
                         const Result<std::vector<repo::Row>>& rows, bool) {
@@ -99,18 +107,36 @@ void Service::resolve(const Name& name, Sight sight, Core::Wait wait, std::funct
                     });
 }
 
+void Service::resolve_for_digest(const Name& name, Sight sight, Core::Wait wait, OnResolved then) {
+    using Rows = Result<std::vector<repo::Row>>;
+    const auto theirs = at_default_upstream(name, sight);
+    if (!theirs) return resolve(name, sight, wait, std::move(then));
+    core_.read_rows(name.repository, any_row().or_of_one(), wait, [=, this](const Rows& ours, bool unsure) {
+        if (!ours) return then(std::unexpected<Error>(ours.error()));
+        if (!ours->empty()) return then(Resolved{name.repository, false});
+        if (mirror_ == nullptr) return then(fail(Errc::unavailable, kStops));
+        if (!unsure) return then(Resolved{*theirs, true});
+        core_.read_rows(*theirs, any_row().or_of_one(), wait, [=, this](const Rows& mirrored, bool) {
+            if (mirror_ == nullptr) return then(fail(Errc::unavailable, kStops));
+            mirrored && !mirrored->empty() ? then(Resolved{*theirs, true}) : resolve(name, sight, wait, then);
+        });
+    });
+}
+
 OnAnswer Service::in_time(OnAnswer answer) { return deadlines_.limit(mirror_->deadline(), std::move(answer)); }
 
 void Service::look_up(r::GetManifest ask, Sight sight, OnAnswer answer) {
     if (!ask.name.ns.empty()) answer = with_field(std::move(answer), "OCI-Namespace", ask.name.ns);
     const Name asked = ask.name;
-    resolve(asked, sight, Core::Wait::briefly,
-            [this, ask = std::move(ask), answer = std::move(answer)](Result<Resolved> name) mutable {
-                if (!name) return say(answer, refusal(name.error(), r::ErrorCode::manifest_unknown));
-                ask.name = {{}, std::move(name->repository), {}};
-                if (!name->mirrored) return get_manifest(std::move(ask), std::move(answer));
-                get_mirrored(std::move(ask), in_time(std::move(answer)));
-            });
+    const bool by_digest = r::digest_of(ask.reference) != nullptr;
+    OnResolved get = [this, ask = std::move(ask), answer = std::move(answer)](Result<Resolved> name) mutable {
+        if (!name) return say(answer, refusal(name.error(), r::ErrorCode::manifest_unknown));
+        ask.name = {{}, std::move(name->repository), {}};
+        if (!name->mirrored) return get_manifest(std::move(ask), std::move(answer));
+        get_mirrored(std::move(ask), in_time(std::move(answer)));
+    };
+    if (by_digest) return resolve_for_digest(asked, sight, Core::Wait::briefly, std::move(get));
+    resolve(asked, sight, Core::Wait::briefly, std::move(get));
 }
 
 void Service::look_up(r::GetBlob ask, Sight sight, OnAnswer answer) {
@@ -120,14 +146,14 @@ void Service::look_up(r::GetBlob ask, Sight sight, OnAnswer answer) {
     }
     if (!ask.name.ns.empty()) answer = with_field(std::move(answer), "OCI-Namespace", ask.name.ns);
     const Name asked = ask.name;
-    resolve(asked, sight, Core::Wait::behind_chunks,
-            [this, ask = std::move(ask), answer = std::move(answer)](Result<Resolved> name) mutable {
-                if (!name) return say(answer, refusal(name.error(), r::ErrorCode::blob_unknown));
-                ask.name = {{}, std::move(name->repository), {}};
-                if (!name->mirrored) return get_blob(std::move(ask), std::move(answer));
-                const Duration patience = mirror_->patience() + core_.time_in_line();
-                get_mirrored(std::move(ask), true, with_patience(std::move(answer), core_, patience));
-            });
+    OnResolved get = [this, ask = std::move(ask), answer = std::move(answer)](Result<Resolved> name) mutable {
+        if (!name) return say(answer, refusal(name.error(), r::ErrorCode::blob_unknown));
+        ask.name = {{}, std::move(name->repository), {}};
+        if (!name->mirrored) return get_blob(std::move(ask), std::move(answer));
+        const Duration patience = mirror_->patience() + core_.time_in_line();
+        get_mirrored(std::move(ask), true, with_patience(std::move(answer), core_, patience));
+    };
+    resolve_for_digest(asked, sight, Core::Wait::behind_chunks, std::move(get));
 }
 
 void Service::look_up(r::ListTags ask, Sight sight, OnAnswer answer) {
@@ -242,7 +268,7 @@ void Service::get_mirrored(r::GetManifest ask, OnAnswer answer) {
     const r::Reference reference = ask.reference;
     const auto serve = [this, ask, answer](const Status& fresh) {
         const Digest* digest = r::digest_of(ask.reference);
-        const auto query = digest != nullptr ? repo::Query::one(repo::manifest_key(*digest))
+        const auto query = digest != nullptr ? repo::Query::one(repo::manifest_key(*digest)).or_of_one()
                                              : repo::Query::tag(repo::tag_key(std::get<std::string>(ask.reference)));
         core_.read_rows(
             ask.name.repository, query, [this, ask, answer, fresh](Result<std::vector<repo::Row>> rows, bool) {
@@ -276,7 +302,7 @@ void Service::get_mirrored(r::GetManifest ask, OnAnswer answer) {
     if (digest == nullptr) return mirror_->want(repository, reference, serve);
     // What a digest names never changes: its row is enough.
     core_.read_rows(repository,
-                    repo::Query::one(repo::manifest_key(*digest)),
+                    repo::Query::one(repo::manifest_key(*digest)).or_of_one(),
                     [this, repository, reference, serve](const Result<std::vector<repo::Row>>& rows, bool) {
                         if (!rows || !rows->empty() || mirror_ == nullptr) return serve({});
                         mirror_->want(repository, reference, serve);
@@ -287,17 +313,19 @@ void Service::get_mirrored(r::GetBlob ask, bool may_ask, OnAnswer answer) {
     const std::string repository = ask.name.repository;
     const Digest digest = ask.digest;
     core_.read_rows(
-        repository, repo::Query::one(repo::blob_key(digest)), Core::Wait::behind_chunks,
+        repository, repo::Query::one(repo::blob_key(digest)).or_of_one(), Core::Wait::behind_chunks,
         [this, ask = std::move(ask), may_ask, answer = std::move(answer)](Result<std::vector<repo::Row>> rows, bool) {
-            if (!rows) return say(answer, refusal(rows.error(), r::ErrorCode::blob_unknown));
             if (mirror_ == nullptr) return say(answer, stopping());
-            if (rows->empty() && may_ask) return confirm_mirrored(ask, core_.now(), answer);
-            const auto link = rows->empty()
-                                  ? fail(Errc::not_found, "no blob " + ask.digest.str() + " in " + ask.name.repository)
-                                  : repo::BlobLinkValue::decode(rows->front().value);
+            if (!rows && (rows.error().code != Errc::unavailable || !core_.may_speak())) {
+                return say(answer, refusal(rows.error(), r::ErrorCode::blob_unknown));
+            }
+            if (rows && rows->empty() && may_ask) return confirm_mirrored(ask, core_.now(), answer);
+            if (!rows || rows->empty()) return get_mirrored_without_rows(ask, answer);
+            const auto link = repo::BlobLinkValue::decode(rows->front().value);
             if (!link) return say(answer, refusal(link.error(), r::ErrorCode::blob_unknown));
+            if (!may_ask && link->manifest) return get_mirrored_without_rows(ask, answer);  // not upstream's word
             mirror_->prove(ask.name.repository, ask.digest, *link, [=, this](const Status& proven) {
-                if (!proven && may_ask && asks_again_in_jam(proven.error(), core_.now())) {
+                if (!proven && asks_again_in_jam(proven.error(), core_.now())) {
                     return confirm_mirrored(ask, core_.now(), answer);
                 }
                 if (!proven) return say(answer, upstream_said(proven.error(), r::ErrorCode::blob_unknown));
@@ -305,8 +333,7 @@ void Service::get_mirrored(r::GetBlob ask, bool may_ask, OnAnswer answer) {
                 Downloads& downloads = core_.downloads();
                 if (!link->manifest) {
                     downloads.correct_size(ask.digest, link->size);
-                } else if (may_ask && (downloads.has_other_size(ask.digest, link->size) ||
-                                       !can_have_size(ask.digest, link->size))) {
+                } else if (downloads.has_other_size(ask.digest, link->size) || !can_have_size(ask.digest, link->size)) {
                     return confirm_mirrored(ask, core_.now(), answer);
                 }
                 send_mirrored(ask, link->size, answer);
@@ -326,6 +353,14 @@ void Service::confirm_mirrored(const r::GetBlob& ask, Instant since, const OnAns
             --waiting_in_jam_;
             confirm_mirrored(ask, since, answer);
         });
+    });
+}
+
+void Service::get_mirrored_without_rows(const r::GetBlob& ask, const OnAnswer& answer) {
+    mirror_->size_of_blob(ask.name.repository, ask.digest, [=, this](const Result<std::uint64_t>& size) {
+        if (!size) return say(answer, upstream_said(size.error(), r::ErrorCode::blob_unknown));
+        core_.downloads().correct_size(ask.digest, *size);
+        send_mirrored(ask, *size, answer);
     });
 }
 

@@ -209,8 +209,14 @@ class Service {
         std::string repository;
         bool mirrored = false;
     };
+    using OnResolved = std::function<void(Result<Resolved>)>;
     /// An error when its owners do not say whether it was pushed to here.
-    void resolve(const Name& name, Sight sight, Core::Wait wait, std::function<void(Result<Resolved>)> then);
+    void resolve(const Name& name, Sight sight, Core::Wait wait, OnResolved then);
+    /// The same for what is named by its digest, and so is the same wherever it comes from: of a name that the mesh has
+    /// mirrored before, one owner's word will do (docs/decisions/0087).
+    void resolve_for_digest(const Name& name, Sight sight, Core::Wait wait, OnResolved then);
+    /// The repository of the rows that a plain name would mean at the default upstream; nothing for other names.
+    [[nodiscard]] std::optional<std::string> at_default_upstream(const Name& name, Sight sight) const;
     void look_up(registry::GetManifest ask, Sight sight, OnAnswer answer);
     void look_up(registry::GetBlob ask, Sight sight, OnAnswer answer);
     void look_up(registry::ListTags ask, Sight sight, OnAnswer answer);
@@ -231,6 +237,8 @@ class Service {
     void get_mirrored(registry::GetBlob ask, bool may_ask, OnAnswer answer);
     /// Asks upstream whether it has the blob, and how large it is; then gets it. `since`: the first try.
     void confirm_mirrored(const registry::GetBlob& ask, Instant since, const OnAnswer& answer);
+    /// The rows cannot be read or written: upstream's word to this node is taken in their place.
+    void get_mirrored_without_rows(const registry::GetBlob& ask, const OnAnswer& answer);
     /// The registry was not reached, and this node's own uplink may be the reason (docs/decisions/0081).
     [[nodiscard]] bool asks_again_in_jam(const Error& error, Instant since) const;
     void send_mirrored(const registry::GetBlob& ask, std::uint64_t size, const OnAnswer& answer);

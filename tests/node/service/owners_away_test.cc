@@ -1,0 +1,147 @@
+// What clients are given while two of the three owners of some rows do not answer (docs/decisions/0087).
+#include "node/mirror/mirror.h"
+#include "node/service/service.h"
+#include "tests/node/downloads/outside_rig.h"
+#include "wire/repo.h"
+
+using namespace fastreg;
+using namespace fastreg::node;
+using namespace fastreg::node::test;
+
+namespace {
+
+struct SizesOrigin : FakeOrigin {
+    void blob_size(const std::string&, const Digest&, OnSize done) override {
+        ++asked;
+        done(says);
+    }
+    Result<std::uint64_t> says = std::uint64_t{7};
+    int asked = 0;
+};
+
+/// A node among many, whose owners are played here. They take no write.
+struct OwnersAway : LoneNode {
+    static constexpr const char* kOurs = "team/app";
+    static constexpr const char* kTheirs = "quay.io/team/app";
+    static constexpr const char* kMarks = "private@";
+
+    OwnersAway() : mirror(core, {{"quay.io", &origin}}, {.first_is_default = true}), service(core, {.uploads = {}}) {
+        for (unsigned n = 2; n <= 60; ++n) meet(core, n);
+    }
+    void add(const std::string& repository, std::string key, Bytes value) {
+        rows.push_back({repository, std::move(key), std::move(value), net.wall_ms() << 16U, peer(2), false});
+    }
+    void add_image(const std::string& repository) {
+        add(repository, repo::blob_key(layer), repo::BlobLinkValue{.size = 5, .scope = {}, .manifest = image}.encode());
+        add(repository, repo::manifest_key(image), repo::ManifestValue{"application/json", 9, {}, {}, {}}.encode());
+        add(repository, repo::tag_key("v1"), repo::TagValue{image}.encode());
+    }
+    void answer(const NodeId& owner, const wire::RepoGet& get) {
+        const auto& owners = core.repo().owners(get.repository);
+        const auto few = answering.find(get.repository.starts_with(kMarks) ? kMarks : get.repository);
+        if (few != answering.end() && std::ranges::find(owners, owner) - owners.begin() >= few->second) return;
+        wire::RepoGetReply reply{.request = get.request};
+        for (const repo::Row& row : rows) {
+            const bool asked = row.repository == get.repository && (get.range || row.key == get.key);
+            if (asked && reply.rows.empty()) reply.rows.push_back(row);
+        }
+        core.on_frame(owner, wire::Purpose::directory, wire::encode(wire::RepoMessage{reply}));
+    }
+    int status_of(registry::Route route) {
+        int status = 0;
+        const Instant begin = core.now();
+        service.handle(std::move(route), {.loopback = true}, [&](const ServiceAnswer& said) {
+            const auto* blob = std::get_if<BlobAnswer>(&said.what);
+            status = blob != nullptr ? blob->plan.head.status : std::get<registry::Answer>(said.what).head.status;
+            size = blob != nullptr ? blob->size : 0;
+        });
+        for (int i = 0; i < 3000 && status == 0; ++i, pass(10ms)) {
+            for (const auto& [to, frame] : std::exchange(net.sent, {})) {
+                const auto message = wire::decode_repo(frame);
+                if (const auto* get = message ? std::get_if<wire::RepoGet>(&*message) : nullptr) answer(to, *get);
+            }
+            for (unsigned n = 2; n <= 60 && i % 50 == 0; ++n) keep_alive(core, n);
+        }
+        REQUIRE(status != 0);
+        took = core.now() - begin;
+        return status;
+    }
+    int get_layer() { return status_of(registry::GetBlob{name, layer, false, {}, {}}); }
+    int head_of(registry::Reference manifest) { return status_of(registry::GetManifest{name, manifest, true, {}, {}}); }
+
+    const registry::Name name{{}, kOurs, {}};
+    const Digest layer = digest_of(HashAlg::sha256, as_bytes("layer"));
+    const Digest image = digest_of(HashAlg::sha256, as_bytes("manifest"));
+    std::vector<repo::Row> rows;
+    std::map<std::string, std::ptrdiff_t> answering;  // owners, by repository; else all three
+    SizesOrigin origin;
+    Mirror mirror;
+    Service service;
+    std::uint64_t size = 0;
+    Duration took{};
+};
+
+}  // namespace
+
+TEST_CASE_FIXTURE(OwnersAway, "a pushed image is pulled by its digest with one owner, but not by its tag") {
+    SUBCASE("without a mirror") {}
+    SUBCASE("with one") { service.set_mirror(&mirror); }
+    add_image(kOurs);
+    answering[kOurs] = 1;
+    CHECK(get_layer() == 200);
+    CHECK(took < 500ms);
+    CHECK(head_of(image) == 200);
+    CHECK(head_of("v1") == 503);
+    CHECK(status_of(registry::GetBlob{name, layer, true, {}, {}}) == 503);  // who pushes would leave it out
+    CHECK(origin.asked == 0);
+}
+
+TEST_CASE_FIXTURE(OwnersAway, "so is a mirrored one, without a word to its registry") {
+    service.set_mirror(&mirror);
+    add_image(kTheirs);
+    SUBCASE("one owner of its rows answers") { answering[kTheirs] = 1; }
+    SUBCASE("one of those who know whether the name was pushed to") { answering[kOurs] = 1; }
+    CHECK(get_layer() == 200);
+    CHECK(took < 500ms);
+    CHECK(head_of(image) == 200);
+    CHECK(origin.asked == 0);
+}
+
+TEST_CASE_FIXTURE(OwnersAway, "a name that may have been pushed to is not told to a registry") {
+    service.set_mirror(&mirror);
+    SUBCASE("one owner knows of no push, and it was never mirrored") { answering[kOurs] = 1; }
+    SUBCASE("it was mirrored, and no owner answers") {
+        add_image(kTheirs);
+        answering[kOurs] = 0;
+    }
+    CHECK(get_layer() == 503);
+    CHECK(head_of(image) == 503);
+    CHECK(origin.asked == 0);
+}
+
+TEST_CASE_FIXTURE(OwnersAway, "where it cannot be told whether a layer is private, the registry's word does") {
+    // That it could not be written down made it 503.
+    service.set_mirror(&mirror);
+    add_image(kTheirs);
+    answering[kMarks] = 1;
+    SUBCASE("it has the layer") {
+        CHECK(get_layer() == 200);
+        CHECK(took < 1500ms);  // of which most is for the lease, since the directory is not played
+    }
+    SUBCASE("it has not") {
+        origin.says = fail(Errc::not_found, "no such blob");
+        CHECK(get_layer() == 404);
+    }
+    CHECK(origin.asked > 0);
+}
+
+TEST_CASE_FIXTURE(OwnersAway, "and so it does for a layer whose row is not to be had") {
+    service.set_mirror(&mirror);
+    SUBCASE("no owner answers") { answering[kTheirs] = 0; }
+    SUBCASE("the one that does has none") { answering[kTheirs] = 1; }
+    SUBCASE("it cannot be written") {}
+    CHECK(get_layer() == 200);
+    CHECK(size == 7);
+    origin.says = fail(Errc::not_found, "no such blob");
+    CHECK(get_layer() == 404);
+}
