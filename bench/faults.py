@@ -45,6 +45,16 @@ class Fault:
         count = min(len(self.lost), max(1, copies // 4))
         self.lost = set(range(self.mesh.count, self.mesh.count - count, -1))
 
+    def aim_at_owners(self, count, repository):
+        """So many of the lost own its rows, which a node asks for before each blob; the others do not."""
+        labels = self.nodes[1].owners(repository)
+        owners = [number for number, node in self.nodes.items() if node.label in labels]
+        aimed = [number for number in owners if number != 0][:count]
+        if len(aimed) < count:
+            raise RuntimeError("the source is one of the three owners, and no fault befalls it; run it again")
+        others = [number for number in [*sorted(self.lost), *range(1, self.mesh.count + 1)] if number not in owners]
+        self.lost = set([*aimed, *dict.fromkeys(others)][:max(count, len(self.lost))])
+
     def prepare(self, work):
         """Before the clients begin, who will ask for that."""
 

@@ -446,6 +446,11 @@ class Node:
     def blob(self, digest):
         return json.loads(run(FASTREG, "blob", digest, "--json", "--data-dir", self.dir))
 
+    def owners(self, repository):
+        """Labels of the nodes that own its rows."""
+        said = run(FASTREG, "why", f"{repository}:none", "--json", "--data-dir", self.dir, check=False)
+        return next([name.split()[0] for name in cause["owners"]] for cause in json.loads(said) if "owners" in cause)
+
     def sees(self, count):
         until(lambda: self.status()["members"]["alive"] == count, f"{self.label} sees {count} members")
 

@@ -26,6 +26,7 @@ BUSY = 0.70  # above this share of the processors a run tells of the machine, no
 NEAR_RATE = 0.985  # of a link's rate; the heads of packets take a hundredth
 FAR_FROM_RATE = 0.95
 SLOW_LEAD = 0.05  # seconds that hosts with slower links ask before the others, so that one of them fetches from a registry
+REPOSITORY = "bench/fanout"
 WARNINGS = 80  # lines of the logs that a run which fails shows
 
 
@@ -287,10 +288,15 @@ class Swarm:
         return [self._pushed(url, entry.path, "sha256:" + entry.name) for entry in list(os.scandir(f"{folder}/blobs/sha256"))]
 
     def _pushed(self, url, path, digest):
-        blob = Blob.of_file(url, "bench/fanout", path, digest)
-        rig.push(url, "bench/fanout", path, digest, self.hosts[0])
+        blob = Blob.of_file(url, REPOSITORY, path, digest)
+        rig.push(url, REPOSITORY, path, digest, self.hosts[0])
         os.unlink(path)
         return blob
+
+    def name_as_image(self, url, blobs, node):
+        """The source at `url` gets a manifest of these, and `node` is asked for it, as by a client before its layers."""
+        digest = rig.push_manifest(self.rig, url, REPOSITORY, "image", [(blob.digest, blob.size) for blob in blobs], self.hosts[0])
+        rig.run("curl", "-sSf", "-o", "/dev/null", f"{node.url}/v2/{REPOSITORY}/manifests/{digest}", ns=node.ns)
 
     def copy_to(self, nodes, blobs, uplink=None):
         """Each of these nodes has them when this returns, and from then on an `uplink` of so many Mbit/s."""
@@ -365,7 +371,7 @@ def simulated(nodes, size, speed, seed, conditions=()):
 
 def wanted_by_all(nodes, blobs):
     """For pull_everywhere(): each of these nodes is asked for all of them."""
-    return [[blob._replace(url=f"{node.url}/v2/bench/fanout/blobs/{blob.digest}") for blob in blobs] for node in nodes]
+    return [[blob._replace(url=f"{node.url}/v2/{REPOSITORY}/blobs/{blob.digest}") for blob in blobs] for node in nodes]
 
 
 def note_if_void(report, kind):
