@@ -14,7 +14,10 @@ namespace fastreg {
 class LateOwners {
   public:
     void on_late(Instant now, const NodeId& owner) {
-        std::erase_if(until_, [&](const auto& entry) { return entry.second <= now; });
+        if (now >= swept_ + kRemembered) {
+            std::erase_if(until_, [&](const auto& entry) { return entry.second <= now; });
+            swept_ = now;
+        }
         until_[owner] = now + kRemembered;
     }
     void on_heard(const NodeId& owner) { until_.erase(owner); }
@@ -32,6 +35,7 @@ class LateOwners {
     static constexpr Duration kRemembered = 5s;  // about as long as gossip takes to call one dead
 
     std::map<NodeId, Instant> until_;
+    Instant swept_{};
 };
 
 }  // namespace fastreg

@@ -17,11 +17,13 @@ void Asker::look_up(Instant now, LookupId id, const Digest& digest, Intent inten
     q.id = id;
     q.digest = digest;
     q.intent = intent;
-    q.in_line_until = now + mesh_.table.time_in_line();
     for (const auto& owner : mesh_.table.of(shard)) {
         if (owner == mesh_.self) continue;
         (mesh_.table.reachable(owner) ? q.to_ask : q.silent).push_back(owner);
     }
+    // Late ones are asked sooner, and given up no sooner for that.
+    const Duration in_turn = mesh_.options.owner_timeout * static_cast<int>(q.to_ask.size());
+    q.in_line_until = now + std::max(mesh_.table.time_in_line(), in_turn);
     const auto zone = mesh_.zone_of(mesh_.self);
     // The downloaders of a zone stand in one line: their places in it say who fetches from other zones.
     if (zone.empty() || intent != Intent::download) mesh_.rng.shuffle(q.to_ask);

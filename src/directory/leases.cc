@@ -32,9 +32,7 @@ bool Leases::ask_next(Instant now, Question& question, Outbox& out) {
     const Duration usual = mesh_.table.in_a_crowd(mesh_.options.owner_timeout);
     question.next_at = now + (confirms ? std::max(usual, mesh_.options.confirm_timeout) : usual);
     out.emplace_back(Send{question.asked.back(), question.ask});
-    if (confirms || question.to_ask.empty() || !mesh_.late.contains(now, question.asked.back())) return false;
-    question.by_deputy = true;
-    return ask_next(now, question, out);
+    return false;
 }
 
 wire::LeaseReply Leases::answer(Instant now, const NodeId& asker, const wire::LeaseAsk& ask) {
@@ -96,7 +94,6 @@ void Leases::on_ask(Instant now, const NodeId& from, const wire::LeaseAsk& messa
 }
 
 void Leases::on_reply(const NodeId& from, const wire::LeaseReply& message, Outbox& out) {
-    mesh_.late.on_heard(from);
     const auto at = open_.find(message.request);
     if (at == open_.end() || at->second.ask.subject != message.subject) return;
     if (std::ranges::count(at->second.asked, from) == 0) return;
@@ -124,10 +121,7 @@ void Leases::on_deadline(Instant now, Outbox& out) {
     for (auto it = open_.begin(); it != open_.end();) {
         Question& question = it->second;
         const bool late = question.next_at <= now;
-        if (late) {
-            question.by_deputy = true;
-            for (const NodeId& owner : question.pending) mesh_.late.on_late(now, owner);
-        }
+        if (late) question.by_deputy = true;
         const bool over = late && ask_next(now, question, out);
         it = over ? open_.erase(it) : std::next(it);
     }

@@ -18,7 +18,7 @@ struct Mesh {
     Rng rng;
     OwnerTable table;
     RequestId last_request = 0;
-    LateOwners late{};
+    LateOwners late{};  // for look-ups. Not for leases: a deputy would grant what the owner has granted
 
     [[nodiscard]] RequestId new_request() { return ++last_request; }
     [[nodiscard]] bool owns(ShardId shard) const { return table.owns(shard, self); }

@@ -96,13 +96,14 @@ void Reader::round(Instant now, Read read, Outbox& out) {
     read.hedge_at = now + mesh_.hedge_delay();
     const auto it = open_.emplace(request, std::move(read)).first;
     ask_self(it->second);
-    go_on(now, it, out);
+    const bool in_a_crowd = mesh_.hedge_delay() > mesh_.options.hedge_delay;
+    go_on(now, it, it->second.query.hurried && !in_a_crowd ? 1 : 0, out);
 }
 
-void Reader::go_on(Instant now, Open::iterator it, Outbox& out) {
+void Reader::go_on(Instant now, Open::iterator it, std::size_t extra, Outbox& out) {
     if (enough(it->second)) return join(now, it, out);
     const bool ends = one_does(now, it->second);
-    if (ends || !give_up(it, out)) ask(now, it->first, it->second, 0, out);  // late ones are heard for the next read
+    if (ends || !give_up(it, out)) ask(now, it->first, it->second, extra, out);  // late ones answer for the next read
     if (ends) join(now, it, out);
 }
 
@@ -188,10 +189,10 @@ bool Reader::one_does(Instant now, const Read& read) const {
     const auto has_it = [&](const auto& entry) {
         return std::ranges::any_of(entry.second.rows, [&](const Row& r) { return !r.tombstone && !mesh_.outlived(r); });
     };
-    if (!read.query.range && (read.heard_of_delete || !std::ranges::all_of(read.answers, has_it))) return false;
+    if (!read.query.range && !std::ranges::all_of(read.answers, has_it)) return false;
     return std::ranges::all_of(mesh_.owners_of(read.shard, read.views), [&](const NodeId& owner) {
-        const bool cannot = owner == mesh_.self || !mesh_.table.reachable(owner) || read.trouble.contains(owner);
-        return read.answers.contains(owner) || mesh_.late.contains(now, owner) || cannot;
+        if (read.answers.contains(owner)) return true;
+        return owner != mesh_.self && (!mesh_.table.reachable(owner) || mesh_.late.contains(now, owner));
     });
 }
 
@@ -232,7 +233,6 @@ void Reader::on_reply(Instant now, const NodeId& from, const wire::RepoGetReply&
         for (const auto& row : answer.rows) {
             // Only moves the clock; what an owner has stored is true, whatever its stamp.
             static_cast<void>(mesh_.hlc.observe(mesh_.wall_ms, row.hlc).has_value());
-            read.heard_of_delete |= row.tombstone;
         }
         read.answers.emplace(from, std::move(answer));
         read.views[from] = reply.owners;
@@ -245,12 +245,13 @@ void Reader::on_reply(Instant now, const NodeId& from, const wire::RepoGetReply&
         read.trouble[from] = "answered something else";
     }
     ask_self(read);
-    if (read.query.one_will_do) return go_on(now, it, out);  // the last one that lives may have said no
+    if (read.query.one_will_do) return go_on(now, it, 0, out);  // the last one that lives may have said no
     if (enough(read)) return join(now, it, out);
     ask(now, it->first, read, 0, out);
 }
 
 void Reader::on_unreachable(Instant now, const NodeId& node, Outbox& out) {
+    mesh_.late.on_late(now, node);
     for (auto it = open_.begin(); it != open_.end();) {
         const auto at = it++;
         if (at->second.waiting.erase(node) > 0) at->second.trouble[node] = "not reachable";

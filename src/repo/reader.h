@@ -39,7 +39,6 @@ class Reader {
         std::map<NodeId, Instant> asked;  // last
         std::set<NodeId> waiting;  // of those asked
         int hedges = 0;
-        bool heard_of_delete = false;  // in an answer, which may have been forgotten since
         std::map<NodeId, std::string> trouble;  // asked, and could not answer
         Instant deadline;
         Instant last_round;  // of a range: no further one begins then
@@ -68,8 +67,8 @@ class Reader {
     void forget_others(Read& read) const;
     /// Too many owners are gone for this read to end well. Ends it.
     bool give_up(Open::iterator it, Outbox& out);
-    /// Ends the read, well or not, or asks who is needed.
-    void go_on(Instant now, Open::iterator it, Outbox& out);
+    /// Ends the read, well or not, or asks who is needed and `extra` more.
+    void go_on(Instant now, Open::iterator it, std::size_t extra, Outbox& out);
     /// Joins the answers of a round; ends the read or starts the next round.
     void join(Instant now, Open::iterator it, Outbox& out);
     /// A manifest's row counts when all who answered gave one: else somebody's tag points elsewhere, or it does not

@@ -58,6 +58,7 @@ struct Query {
     bool follow = false;    // one key: a tag's, see tag()
     bool deleted = false;   // rows that say "deleted" are answered, too, as tombstones
     bool one_will_do = false;  // see or_of_one()
+    bool hurried = false;      // see in_a_hurry()
 
     [[nodiscard]] static Query one(std::string key) { return {false, std::move(key), {}, 1, false}; }
     [[nodiscard]] static Query one_even_deleted(std::string key) {
@@ -74,6 +75,11 @@ struct Query {
     /// write (docs/decisions/0087). Of a key only that it is there; of a range whatever it has, with GetDone::more.
     [[nodiscard]] Query or_of_one(this Query query) {
         query.one_will_do = true;
+        return query;
+    }
+    /// The same, but all owners are asked at once, unless the mesh is so large that they have a line of questions.
+    [[nodiscard]] Query in_a_hurry(this Query query) {
+        query.hurried = true;
         return query;
     }
 };

@@ -133,24 +133,6 @@ TEST_CASE("who fetches by a deputy's grant waits longer for the owner, who may k
     CHECK(waits({.fence = 1, .holds = true}) <= 220);
 }
 
-TEST_CASE("the deputy of an owner that was late is asked at once, until that one has answered") {
-    Net net(4);
-    for (std::uint64_t n = 0; n < 6; ++n) net.start(n);
-    net.run_for(3s);
-    const auto owners = net.at(0).core->owners(blob(1));
-    std::uint64_t asker = 0;
-    while (std::ranges::count(owners, node_id(asker)) != 0) ++asker;
-    net.silent.insert(owners[0]);
-    REQUIRE(net.ask_lease(asker, blob(1)).by_deputy);
-    const auto begin = net.now;
-    CHECK(net.ask_lease(asker, blob(1)).by_deputy);
-    CHECK(millis_of(net.now - begin) <= 50);
-    net.silent.clear();
-    net.ask_lease(asker, blob(1));
-    net.run_for(50ms);
-    CHECK_FALSE(net.ask_lease(asker, blob(1)).by_deputy);
-}
-
 TEST_CASE("what outside said to one is an answer for all, for as long as it was told") {
     Net net(5);
     for (std::uint64_t n = 0; n < 6; ++n) net.start(n);

@@ -111,6 +111,22 @@ TEST_CASE("an owner that hangs costs that moment once, and a suspected one nothi
     CHECK(waited == expected);
 }
 
+TEST_CASE("owners that were late are given up no sooner than others") {
+    // They may seem so because this node's questions stand behind its chunks.
+    Net net(6);
+    for (std::uint64_t n = 0; n < 6; ++n) net.start(n);
+    net.run_for(3s);
+    const auto owners = net.at(0).core->owners(blob(1));
+    std::uint64_t asker = 0;
+    while (std::ranges::contains(owners, node_id(asker))) ++asker;
+    net.silent.insert(owners.begin(), owners.end());
+    for (int time = 0; time < 2; ++time) {
+        const auto begin = net.now;
+        net.look_up(asker, blob(1));
+        CHECK(net.now - begin == 3 * Options{}.owner_timeout);
+    }
+}
+
 TEST_CASE("no owner answers: the error says who was asked") {
     Net net(7);
     for (std::uint64_t n = 0; n < 4; ++n) net.start(n);

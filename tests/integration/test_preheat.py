@@ -195,7 +195,7 @@ def test_owners_that_stand_still_for_a_moment_do_not_fail_it():
                                    stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         try:
             until(lambda: puller.status()["bytes"]["in"]["peer"]["tcp"] > 500_000, "layers come")
-            for owner in owners[:2]:
+            for owner in owners:
                 owner.process.send_signal(signal.SIGSTOP)
             first = command.stderr.readline()
             for owner in owners:

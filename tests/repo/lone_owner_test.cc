@@ -105,6 +105,31 @@ TEST_CASE_FIXTURE(LoneOwner, "while two owners answer, one that missed a delete 
     CHECK(rows_at(owners[0]) == "0");
 }
 
+TEST_CASE_FIXTURE(LoneOwner, "nor beside an owner that is still copying: that one is not away") {
+    delete_unheard();
+    hang(owners[1]);
+    hang(owners[2]);
+    const Token token = net.begin_get(owners[0], "app", Query::one("b/layer").or_of_one().in_a_hurry());
+    for (int i = 0; i < 10; ++i, net.run_for(100ms)) {
+        net.inject(owners[2], owners[0], wire::RepoGetReply{net.last_get, wire::RepoGetReply::Answer::not_ready});
+    }
+    CHECK_FALSE(net.at(owners[0]).gets.contains(token));
+}
+
+TEST_CASE_FIXTURE(LoneOwner, "a read in a hurry waits for no owner that hangs, and for two of them once") {
+    const Query query = Query::one("b/layer").or_of_one().in_a_hurry();
+    hang(owners[0]);
+    for (const std::uint64_t asker : others) {
+        CHECK(rows_at(asker, query) == "1");
+        CHECK(took <= 50ms);
+    }
+    hang(owners[1]);
+    for (const std::uint64_t asker : others) {
+        CHECK(rows_at(asker, query) == "1");
+        CHECK(took <= 220ms);
+    }
+}
+
 TEST_CASE_FIXTURE(LoneOwner, "late owners are asked all the same, and count again when they have answered") {
     delete_unheard();
     for (const std::uint64_t away : {owners[1], owners[2]}) hang(away);

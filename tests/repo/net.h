@@ -39,6 +39,7 @@ class Net : public fastreg::test::VirtualNet<Repo, DiskAndAnswers, Action> {
         : VirtualNet(seed), options_(options), late_memory_(seed % 2 == 0) {}
 
     std::uint64_t pages = 0;
+    RequestId last_get = 0;  // that any node has sent
 
     std::uint64_t wall(const Node& node) const {
         return 1'700'000'000'000ULL +
@@ -98,12 +99,16 @@ class Net : public fastreg::test::VirtualNet<Repo, DiskAndAnswers, Action> {
         REQUIRE(node.puts.contains(token));
         return node.puts.at(token);
     }
-    GetDone get(std::uint64_t n, const std::string& repository, Query query) {
-        auto& node = at(n);
+    Token begin_get(std::uint64_t n, const std::string& repository, Query query) {
         const auto token = ++token_;
-        act(node_id(n), [&](Node&, Outbox& out) {
+        act(node_id(n), [&](Node& node, Outbox& out) {
             node.core->get(now, token, repository, std::move(query), out);
         });
+        return token;
+    }
+    GetDone get(std::uint64_t n, const std::string& repository, Query query) {
+        const auto token = begin_get(n, repository, std::move(query));
+        auto& node = at(n);
         const auto end = now + 20s;
         while (!node.gets.contains(token) && now < end) step(end);
         REQUIRE(node.gets.contains(token));
@@ -143,6 +148,7 @@ class Net : public fastreg::test::VirtualNet<Repo, DiskAndAnswers, Action> {
         auto& node = nodes.at(from);
         if (auto* send = std::get_if<Send>(&action)) {
             if (std::holds_alternative<wire::RepoPage>(send->message)) ++pages;
+            if (const auto* get = std::get_if<wire::RepoGet>(&send->message)) last_get = get->request;
             if (auto* put = std::get_if<wire::RepoPut>(&send->message); put && !node.tells_clock) put->wall_ms = 0;
             post(from, send->to, wire::encode(send->message));
         } else if (auto* persist = std::get_if<Persist>(&action)) {

@@ -91,7 +91,8 @@ class Core final : private transfer::LocalBlobs {
         read_rows(repository, std::move(query), Wait::briefly, std::move(answer));
     }
     /// `behind_chunks`: when the owners do not answer, a node that has just sent some asks for 30 s, and one that the
-    /// members suspect for up to 100 s. For a client's next layer (docs/decisions/0080, 0081).
+    /// members suspect for up to 100 s. For a client's next layer, so also Query::in_a_hurry() (docs/decisions/0080,
+    /// 0081).
     enum class Wait { briefly, behind_chunks };
     void read_rows(std::string_view repository, repo::Query query, Wait wait, RowsAnswer answer);
     void write_rows(std::string_view repository, std::vector<repo::Change> changes, WriteAnswer answer);

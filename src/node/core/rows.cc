@@ -47,7 +47,7 @@ void Core::read_rows(std::string_view repository, repo::Query query, Wait wait, 
     }
     if (auto status = may_speak(); !status) return answer(std::unexpected<Error>(status.error()), false);
     if (wait == Wait::briefly) return ask_owners(repository, std::move(query), std::move(answer));
-    read_behind_chunks(std::string(repository), query, std::move(answer), parts_.now());
+    read_behind_chunks(std::string(repository), query.in_a_hurry(), std::move(answer), parts_.now());
 }
 
 void Core::read_behind_chunks(const std::string& repository, const repo::Query& query, RowsAnswer answer,

@@ -17,7 +17,7 @@ namespace {
 constexpr Duration kManifestKnown = 10s;  // who asked for it in the same moment reads its row
 constexpr Duration kForGood = 1h;         // of a tag that is looked up once
 constexpr Duration kRefusalLives = 3s;    // or "no such thing": who has just pushed it there waits no longer
-constexpr Duration kMarksLate = 300ms;    // all three owners were asked, and have had 100 ms at least
+constexpr Duration kMarksLate = 200ms;    // as any owner is (repo/types.h)
 constexpr std::size_t kLinksReadMax = 128;  // at a time; few manifests have more than forty blobs
 constexpr std::uint64_t kRenewAfterMs = 10ULL * 24 * 3600 * 1000;  // of the 30 days that rows live
 
@@ -405,7 +405,7 @@ void Mirror::want_blob(const std::string& repository, const Digest& digest, Done
 
 /// After that its row names no manifest.
 void Mirror::ask_for_blob(const std::string& repository, const Digest& digest, Ends ends, Done done) {
-    const std::string key = repository + " blob " + digest.str();
+    const std::string key = repository + (ends == Ends::with_rows ? " blob " : " has ") + digest.str();
     questions_.ask(key, kManifestKnown, std::move(done), [=, this] {
         origin_of(repository).blob_size(upstream_name(repository), digest, [=, this](Result<std::uint64_t> size) {
             if (!size) return refuse(repository, key, size.error(), false);
@@ -422,14 +422,18 @@ void Mirror::ask_for_blob(const std::string& repository, const Digest& digest, E
 }
 
 void Mirror::size_of_blob(const std::string& repository, const Digest& digest, Origin::OnSize done) {
-    if (const Status may = questions_.may_ask(repository); !may) return done(std::unexpected<Error>(may.error()));
-    origin_of(repository).blob_size(upstream_name(repository), digest, [=, this](const Result<std::uint64_t>& size) {
-        if (!size) {
-            hear_refusal(repository, size.error());
-            return done(size);
-        }
-        mark(repository, {digest}, [=](const Status& marked) {
-            marked ? done(size) : done(std::unexpected<Error>(marked.error()));
+    // What one node tells the others has no room for a size: the question is this node's alone.
+    const std::string key = repository + " size " + digest.str() + " " + core_.store().identity().node.str();
+    const Done tell = [=, this](const Status& said) {
+        const std::uint64_t* size = sizes_.find(key);
+        if (said && size != nullptr) return done(*size);
+        done(said ? fail(Errc::busy, "too many blobs are asked for at once") : std::unexpected<Error>(said.error()));
+    };
+    questions_.ask(key, kManifestKnown, tell, [=, this] {
+        origin_of(repository).blob_size(upstream_name(repository), digest, [=, this](Result<std::uint64_t> size) {
+            if (!size) return refuse(repository, key, size.error(), false);
+            sizes_.put(key, *size);
+            mark(repository, {digest}, [=, this](const Status& marked) { answer(key, marked, kManifestKnown); });
         });
     });
 }

@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/recent.h"
 #include "config/config.h"
 #include "node/core/core.h"
 #include "node/downloads/origin.h"
@@ -132,6 +133,7 @@ class Mirror {
     SharedQuestions questions_;  // by "repository reference"
     Listings listings_;
     RangesFirst ranges_;
+    Recent<std::string, std::uint64_t> sizes_{4'096};  // of size_of_blob(), by its question
     std::set<std::string> renewing_;  // "repository key" of rows
 };
 

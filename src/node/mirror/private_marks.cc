@@ -47,7 +47,8 @@ void PrivateMarks::look(const std::string& account,
                         std::function<void(Result<bool> others)> done) {
     using Rows = Result<std::vector<repo::Row>>;
     const std::string repository = repository_of(digest);
-    core_.read_rows(repository, repo::Query::one(digest.str()), [=, this](const Rows& marked, bool) {
+    const repo::Query any = repo::Query::one(digest.str()).in_a_hurry();
+    core_.read_rows(repository, any, [=, this](const Rows& marked, bool) {
         if (!marked && marked.error().code != Errc::unavailable) return done(std::unexpected<Error>(marked.error()));
         if (!marked) return done(true);  // nobody can say that there is none
         if (marked->empty()) return done(false);

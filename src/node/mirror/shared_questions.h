@@ -22,8 +22,8 @@ class SharedQuestions {
     SharedQuestions(Core& core, Duration deadline) : core_(core), deadline_(deadline) {}
 
     /// `key` begins with the registry, and a slash behind it. `outside` is called when this node is to ask, and ends in
-    /// answer(). Success means that the rows of the mesh have it. `lives`: how long an answer is good here; one that
-    /// another node was told for longer is not believed.
+    /// answer(). Success means what the one who asks has made of it; most often, that the rows of the mesh have it.
+    /// `lives`: how long an answer is good here; one that another node was told for longer is not believed.
     void ask(const std::string& key, Duration lives, Done done, std::function<void()> outside);
     /// `word`: what other nodes are told of it. With a success it lives here as long, and there for a second at least.
     void answer(const std::string& key, const Status& said, directory::Word word);

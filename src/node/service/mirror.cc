@@ -107,7 +107,8 @@ void Service::resolve(const Name& name, Sight sight, Core::Wait wait, OnResolved
                     });
 }
 
-void Service::resolve_for_digest(const Name& name, Sight sight, Core::Wait wait, OnResolved then) {
+void Service::resolve_for_digest(const Name& name, const std::string& key, Sight sight, Core::Wait wait,
+                                 OnResolved then) {
     using Rows = Result<std::vector<repo::Row>>;
     const auto theirs = at_default_upstream(name, sight);
     if (!theirs) return resolve(name, sight, wait, std::move(then));
@@ -116,7 +117,7 @@ void Service::resolve_for_digest(const Name& name, Sight sight, Core::Wait wait,
         if (!ours->empty()) return then(Resolved{name.repository, false});
         if (mirror_ == nullptr) return then(fail(Errc::unavailable, kStops));
         if (!unsure) return then(Resolved{*theirs, true});
-        core_.read_rows(*theirs, any_row().or_of_one(), wait, [=, this](const Rows& mirrored, bool) {
+        core_.read_rows(*theirs, repo::Query::one(key).or_of_one().in_a_hurry(), [=, this](const Rows& mirrored, bool) {
             if (mirror_ == nullptr) return then(fail(Errc::unavailable, kStops));
             mirrored && !mirrored->empty() ? then(Resolved{*theirs, true}) : resolve(name, sight, wait, then);
         });
@@ -128,14 +129,15 @@ OnAnswer Service::in_time(OnAnswer answer) { return deadlines_.limit(mirror_->de
 void Service::look_up(r::GetManifest ask, Sight sight, OnAnswer answer) {
     if (!ask.name.ns.empty()) answer = with_field(std::move(answer), "OCI-Namespace", ask.name.ns);
     const Name asked = ask.name;
-    const bool by_digest = r::digest_of(ask.reference) != nullptr;
+    const Digest* digest = r::digest_of(ask.reference);
+    const std::string key = digest != nullptr ? repo::manifest_key(*digest) : std::string();
     OnResolved get = [this, ask = std::move(ask), answer = std::move(answer)](Result<Resolved> name) mutable {
         if (!name) return say(answer, refusal(name.error(), r::ErrorCode::manifest_unknown));
         ask.name = {{}, std::move(name->repository), {}};
         if (!name->mirrored) return get_manifest(std::move(ask), std::move(answer));
         get_mirrored(std::move(ask), in_time(std::move(answer)));
     };
-    if (by_digest) return resolve_for_digest(asked, sight, Core::Wait::briefly, std::move(get));
+    if (!key.empty()) return resolve_for_digest(asked, key, sight, Core::Wait::briefly, std::move(get));
     resolve(asked, sight, Core::Wait::briefly, std::move(get));
 }
 
@@ -146,6 +148,7 @@ void Service::look_up(r::GetBlob ask, Sight sight, OnAnswer answer) {
     }
     if (!ask.name.ns.empty()) answer = with_field(std::move(answer), "OCI-Namespace", ask.name.ns);
     const Name asked = ask.name;
+    const std::string key = repo::blob_key(ask.digest);
     OnResolved get = [this, ask = std::move(ask), answer = std::move(answer)](Result<Resolved> name) mutable {
         if (!name) return say(answer, refusal(name.error(), r::ErrorCode::blob_unknown));
         ask.name = {{}, std::move(name->repository), {}};
@@ -153,7 +156,7 @@ void Service::look_up(r::GetBlob ask, Sight sight, OnAnswer answer) {
         const Duration patience = mirror_->patience() + core_.time_in_line();
         get_mirrored(std::move(ask), true, with_patience(std::move(answer), core_, patience));
     };
-    resolve_for_digest(asked, sight, Core::Wait::behind_chunks, std::move(get));
+    resolve_for_digest(asked, key, sight, Core::Wait::behind_chunks, std::move(get));
 }
 
 void Service::look_up(r::ListTags ask, Sight sight, OnAnswer answer) {

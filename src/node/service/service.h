@@ -212,9 +212,9 @@ class Service {
     using OnResolved = std::function<void(Result<Resolved>)>;
     /// An error when its owners do not say whether it was pushed to here.
     void resolve(const Name& name, Sight sight, Core::Wait wait, OnResolved then);
-    /// The same for what is named by its digest, and so is the same wherever it comes from: of a name that the mesh has
-    /// mirrored before, one owner's word will do (docs/decisions/0087).
-    void resolve_for_digest(const Name& name, Sight sight, Core::Wait wait, OnResolved then);
+    /// The same for what is named by its digest, and so is the same wherever it comes from. One owner's word will do
+    /// where the mirrored name has that row, `key`, already (docs/decisions/0087).
+    void resolve_for_digest(const Name& name, const std::string& key, Sight sight, Core::Wait wait, OnResolved then);
     /// The repository of the rows that a plain name would mean at the default upstream; nothing for other names.
     [[nodiscard]] std::optional<std::string> at_default_upstream(const Name& name, Sight sight) const;
     void look_up(registry::GetManifest ask, Sight sight, OnAnswer answer);

@@ -89,7 +89,7 @@ TEST_CASE_FIXTURE(OwnersAway, "a pushed image is pulled by its digest with one o
     add_image(kOurs);
     answering[kOurs] = 1;
     CHECK(get_layer() == 200);
-    CHECK(took < 500ms);
+    CHECK(took < 300ms);
     CHECK(head_of(image) == 200);
     CHECK(head_of("v1") == 503);
     CHECK(status_of(registry::GetBlob{name, layer, true, {}, {}}) == 503);  // who pushes would leave it out
@@ -110,6 +110,10 @@ TEST_CASE_FIXTURE(OwnersAway, "so is a mirrored one, without a word to its regis
 TEST_CASE_FIXTURE(OwnersAway, "a name that may have been pushed to is not told to a registry") {
     service.set_mirror(&mirror);
     SUBCASE("one owner knows of no push, and it was never mirrored") { answering[kOurs] = 1; }
+    SUBCASE("or with other layers") {
+        add(kTheirs, repo::tag_key("v0"), repo::TagValue{}.encode());
+        answering[kOurs] = 1;
+    }
     SUBCASE("it was mirrored, and no owner answers") {
         add_image(kTheirs);
         answering[kOurs] = 0;
@@ -142,6 +146,10 @@ TEST_CASE_FIXTURE(OwnersAway, "and so it does for a layer whose row is not to be
     SUBCASE("it cannot be written") {}
     CHECK(get_layer() == 200);
     CHECK(size == 7);
+    const int asked = origin.asked;
+    CHECK(get_layer() == 200);
+    CHECK(origin.asked == asked);
     origin.says = fail(Errc::not_found, "no such blob");
+    pass(11s);
     CHECK(get_layer() == 404);
 }

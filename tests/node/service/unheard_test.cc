@@ -188,9 +188,7 @@ TEST_CASE_FIXTURE(Unheard, "so it does for a layer that a manifest names, when n
         }
     };
     ask_for_blob();
-    jam(1);
-    REQUIRE(origin.asked == 0);  // it has the row
-    jam(6);
+    jam(7);
     REQUIRE(origin.asked > 0);
     REQUIRE(status == 0);
     origin.says = {Errc::not_found, 0, "no such blob"};
