@@ -231,7 +231,7 @@ void why_reference(const NodeFacts& node, const ReferenceFacts& reference, Cause
     if (reference.unanswered) {
         causes.problem(cause::kOwnersSilent,
                        "What is true of " + reference.repository + " cannot be told: " + *reference.unanswered +
-                           ". Clients are answered 503.",
+                           ". Clients are answered 503, except for a digest that one owner knows.",
                        "`fastreg peers`: start, or reach, the nodes that it names.")
             .with("owners", owner_names(reference));
     } else {
