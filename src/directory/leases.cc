@@ -3,6 +3,23 @@
 #include <algorithm>
 
 namespace fastreg::directory {
+namespace {
+
+/// Of a quarter of the nodes, all three owners are among them for one blob in 64, and all five for one in 1,000.
+constexpr std::size_t kStandIns = 2;
+constexpr std::size_t kRanksLookedAt = 16;
+
+}  // namespace
+
+std::vector<NodeId> Leases::stand_ins(const Digest& subject) const {
+    const ShardId shard = shard_of(subject);
+    std::vector<NodeId> nodes = mesh_.table.ranked(shard, kRanksLookedAt);
+    std::erase_if(nodes, [&](const NodeId& node) {
+        return mesh_.table.owns(shard, node) || (node != mesh_.self && !mesh_.table.reachable(node));
+    });
+    nodes.resize(std::min(nodes.size(), kStandIns));
+    return nodes;
+}
 
 void Leases::ask(Instant now, LookupId id, wire::LeaseAsk ask, Outbox& out) {
     ask.request = mesh_.new_request();
@@ -15,11 +32,16 @@ void Leases::ask(Instant now, LookupId id, wire::LeaseAsk ask, Outbox& out) {
 }
 
 bool Leases::ask_next(Instant now, Question& question, Outbox& out) {
-    const bool nobody = question.to_ask.empty();
-    if (nobody && !question.pending.empty() && now < question.in_line_until) {
+    if (question.to_ask.empty() && !question.pending.empty() && now < question.in_line_until) {
         question.next_at = question.in_line_until;
         return false;
     }
+    // Of a shared rate each takes what is safe: a stand-in does not know what the owners have given out.
+    if (question.to_ask.empty() && !question.ask.shared && !std::exchange(question.owners_failed, true)) {
+        question.to_ask = stand_ins(question.ask.subject);
+        at_stand_ins_.put(question.ask.subject, true);
+    }
+    const bool nobody = question.to_ask.empty();
     if (nobody || question.to_ask.front() == mesh_.self) {
         out.emplace_back(said(question, nobody ? answer_alone(question.ask) : answer(now, mesh_.self, question.ask)));
         return true;
@@ -78,7 +100,9 @@ void Leases::give_back(Instant now, const Digest& subject, const Terms& terms, W
     const auto lives = std::clamp<std::int64_t>(millis_of(word.lives), 0, wire::kToldForMax);
     const wire::LeaseAsk message{0, subject, true, word.told, static_cast<std::uint64_t>(lives), false, terms};
     on_ask(now, mesh_.self, message, out);
-    for (const auto& owner : mesh_.table.of(shard_of(subject))) {
+    std::vector<NodeId> told = mesh_.table.of(shard_of(subject));
+    if (at_stand_ins_.find(subject) != nullptr) told.append_range(stand_ins(subject));
+    for (const auto& owner : told) {
         if (owner != mesh_.self && mesh_.table.reachable(owner)) out.emplace_back(Send{owner, message});
     }
 }

@@ -5,6 +5,7 @@
 
 #include <map>
 
+#include "base/recent.h"
 #include "directory/lease_book.h"
 #include "directory/mesh.h"
 #include "directory/shares.h"
@@ -15,8 +16,8 @@ class Leases {
   public:
     explicit Leases(Mesh& mesh) : mesh_(mesh), book_(mesh.options), shares_(mesh) {}
 
-    /// Ends in exactly one LeaseSaid. Where no owner answers the asker may: waiting would help nobody. The request of
-    /// `ask` is chosen here.
+    /// Ends in exactly one LeaseSaid. Where no owner answers, two members that are next in rank stand in; without
+    /// those the asker may: waiting would help nobody. The request of `ask` is chosen here.
     void ask(Instant now, LookupId id, wire::LeaseAsk ask, Outbox& out);
     /// The fetch has ended. With a `word` nobody of that scope fetches it again before that has lived.
     void give_back(Instant now, const Digest& subject, const Terms& terms, Word word, Outbox& out);
@@ -40,7 +41,11 @@ class Leases {
         bool by_deputy = false;
         std::vector<NodeId> pending{};  // of those asked: the link to them has not failed
         Instant in_line_until{};        // at one of these, perhaps
+        bool owners_failed = false;
     };
+
+    /// Reachable, highest in rank first. Takes time by the number of members.
+    [[nodiscard]] std::vector<NodeId> stand_ins(const Digest& subject) const;
 
     /// As an owner.
     [[nodiscard]] wire::LeaseReply answer(Instant now, const NodeId& asker, const wire::LeaseAsk& ask);
@@ -54,6 +59,7 @@ class Leases {
     LeaseBook book_;
     Shares shares_;
     std::map<RequestId, Question> open_;
+    Recent<Digest, bool> at_stand_ins_{4'096};  // subjects: those are told when a lease is given back
 };
 
 }  // namespace fastreg::directory

@@ -42,7 +42,7 @@ TEST_CASE("of 2,600 members none fetches by itself because the owners are two se
         CHECK(node.first<LeaseSaid>()->fetcher == node_id(7));
     }
     SUBCASE("none answers at all") {
-        node.wait(2200ms);
+        node.wait(2200ms + 2 * 1050ms);  // the stand-ins, too
         REQUIRE(node.first<LeaseSaid>() != nullptr);
         CHECK(node.first<LeaseSaid>()->granted);
     }
@@ -57,8 +57,12 @@ TEST_CASE("who stands in line at the first owner stays there when the others are
     node.core.on_unreachable(node.now, owners[2], node.out);
     node.wait(2s);
     CHECK(node.first<LeaseSaid>() == nullptr);
+    node.out.clear();
     node.core.on_unreachable(node.now, owners[0], node.out);
-    CHECK(node.first<LeaseSaid>() != nullptr);
+    const Send* to_stand_in = node.first<Send>();
+    REQUIRE(to_stand_in != nullptr);
+    CHECK(std::holds_alternative<wire::LeaseAsk>(to_stand_in->message));
+    CHECK_FALSE(std::ranges::contains(owners, to_stand_in->to));
 }
 
 TEST_CASE("a lease that is not renewed outlasts a read and a write that both stand in line") {

@@ -113,6 +113,29 @@ TEST_CASE("an owner that is down costs a moment; without any the asker fetches")
     CHECK(millis_of(net.now - begin) <= 900);
 }
 
+TEST_CASE("when all three owners are lost, still one node fetches for all") {
+    // Each went to the registry by itself: for one layer in 64, when a quarter of the nodes is lost.
+    Net net(4);
+    for (std::uint64_t n = 0; n < 9; ++n) net.start(n);
+    net.run_for(3s);
+    const auto owners = net.at(0).core->owners(blob(1));
+    std::vector<std::uint64_t> lost, others;
+    for (std::uint64_t n = 0; n < 9; ++n) (std::ranges::contains(owners, node_id(n)) ? lost : others).push_back(n);
+    SUBCASE("they hang") { net.silent.insert(owners.begin(), owners.end()); }
+    SUBCASE("they are dead") {
+        for (const std::uint64_t n : lost) net.kill(n);
+        for (const std::uint64_t n : lost) net.declare(n, MemberState::dead);
+        net.run_for(100ms);
+    }
+    for (const std::uint64_t n : others) CHECK(net.ask_lease(n, blob(1)).fetcher == node_id(others[0]));
+    net.give_back(others[0], blob(1));
+    net.run_for(100ms);
+    CHECK(net.ask_lease(others[1], blob(1)).granted);
+    net.give_back(others[1], blob(1), {wire::Told::here, 10s});
+    net.run_for(100ms);
+    for (const std::uint64_t n : others) CHECK(net.ask_lease(n, blob(1)).word.told == wire::Told::here);
+}
+
 TEST_CASE("who fetches by a deputy's grant waits longer for the owner, who may know of another fetcher") {
     // Behind the owner's full uplink every answer came too late, and two nodes fetched for seconds.
     Net net(4);

@@ -84,7 +84,7 @@ TEST_CASE_FIXTURE(LeaseStory, "who fetches beside a slow member goes on when it 
     others_answer(100ms);
     FirstHand& first_hand = core.downloads().first_hand();
     disk.store->open_partial(cold, blob.size(), [&](auto partial) { first_hand.ask_beside(cold, *partial); });
-    others_answer(700ms);
+    others_answer(1100ms);  // three owners and two stand-ins
     REQUIRE(origin.offsets.size() == 1);
 
     SUBCASE("the second lease is free") { second_lease = self; }

@@ -47,6 +47,13 @@ struct OwnersAway : LoneNode {
         }
         core.on_frame(owner, wire::Purpose::directory, wire::encode(wire::RepoMessage{reply}));
     }
+    void grant(const NodeId& owner, const wire::Frame& frame) {
+        const auto message = wire::decode_directory(frame);
+        const auto* ask = message ? std::get_if<wire::LeaseAsk>(&*message) : nullptr;
+        if (ask == nullptr || ask->done) return;
+        const wire::LeaseReply reply{ask->request, ask->subject, core.gossip().self().id};
+        core.on_frame(owner, wire::Purpose::directory, wire::encode(reply));
+    }
     int status_of(registry::Route route) {
         int status = 0;
         const Instant begin = core.now();
@@ -59,6 +66,7 @@ struct OwnersAway : LoneNode {
             for (const auto& [to, frame] : std::exchange(net.sent, {})) {
                 const auto message = wire::decode_repo(frame);
                 if (const auto* get = message ? std::get_if<wire::RepoGet>(&*message) : nullptr) answer(to, *get);
+                grant(to, frame);
             }
             for (unsigned n = 2; n <= 60 && i % 50 == 0; ++n) keep_alive(core, n);
         }
@@ -130,7 +138,7 @@ TEST_CASE_FIXTURE(OwnersAway, "where it cannot be told whether a layer is privat
     answering[kMarks] = 1;
     SUBCASE("it has the layer") {
         CHECK(get_layer() == 200);
-        CHECK(took < 1500ms);  // of which most is for the lease, since the directory is not played
+        CHECK(took < 300ms);
     }
     SUBCASE("it has not") {
         origin.says = fail(Errc::not_found, "no such blob");
