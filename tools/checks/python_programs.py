@@ -10,11 +10,13 @@ from . import tree
 from .runner import OutOfTime
 
 
-def python_tests(runner, tally, folder, env=None, at_once=1, without=(), beside=()):
+def python_tests(runner, tally, folder, env=None, at_once=1, without=(), beside=(), first=()):
     """Every tests/<folder>/test_*.py, a program that ends with 'N passed, N failed'; `at_once` of them at a time. `env`
-    may be a function of the path; `without` names files. So does `beside`: those run one by one beside the others."""
+    may be a function of the path; `without` names files. So does `beside`: those run one by one beside the others;
+    and `first`: those begin before the others."""
     files = sorted(path for path in glob.glob(f"{tree.ROOT}/tests/{folder}/test_*.py")
                    if os.path.basename(path) not in without)
+    files.sort(key=lambda path: os.path.basename(path) not in first)
     if not files:
         tally.bad(f"tests/{folder} holds no test")
 

@@ -161,6 +161,7 @@ def fuzz(runner, tally):
 ON_DISK = {"test_kills.py", "test_crash.py", "test_faults.py"}
 # Long, and with a fifth of a processor at most.
 WAITING = {"test_cuts.py", "test_dns_seeds.py", "test_gc.py", "test_mirror.py", "test_preheat.py"}
+LONGEST = {"test_mesh_rig.py"}  # twelve minutes: begun in its turn, it ended minutes after all others
 
 
 def in_memory():
@@ -177,7 +178,7 @@ def integration(runner, tally):
         return {"FASTREG": f"{tree.ROOT}/build/release/fastreg", **({"FR_KILLS": "1000"} if FULL else {}),
                 **({} if os.path.basename(path) in ON_DISK else in_memory())}
     # Two at a time: nodes wait more than they work.
-    python_tests(runner, tally, "integration", env, at_once=2, beside=WAITING)
+    python_tests(runner, tally, "integration", env, at_once=2, beside=WAITING, first=LONGEST)
     code, _ = runner.run(["./tools/demo"])
     tally.ok() if code == 0 else tally.bad("tools/demo")
 
