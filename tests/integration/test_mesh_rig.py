@@ -212,7 +212,7 @@ def test_the_others_finish_when_a_quarter_is_killed_stopped_or_cut_off():
 
 
 def test_the_next_layers_come_when_two_owners_of_the_repository_are_among_the_lost():
-    """All that lived answered 503."""
+    """Those that lived answered 503."""
     layers = ("--nodes", "8", "--rate", "30", "--size", "0.5", "--blobs", "8", "--at-once", "2", "--owners", "2")
     check("stop 2;" in survived("stop", *layers), "two owners were stopped")
     check("kill 2;" in survived("kill", *layers, "--registry", "--image"), "two of a mirrored repository were killed")
