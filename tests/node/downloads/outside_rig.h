@@ -61,6 +61,17 @@ struct FakeOrigin : Origin {
     Pacer* limit = nullptr;
 };
 
+/// Answers each question for the size of a blob at once, and counts them.
+struct SizesOrigin : FakeOrigin {
+    explicit SizesOrigin(Result<std::uint64_t> size) : says(std::move(size)) {}
+    void blob_size(const std::string&, const Digest&, OnSize done) override {
+        ++asked;
+        done(says);
+    }
+    Result<std::uint64_t> says;
+    int asked = 0;
+};
+
 inline Bytes pattern(std::size_t size) {
     Bytes bytes(size);
     std::uint32_t state = 7;

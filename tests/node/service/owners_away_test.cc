@@ -10,15 +10,6 @@ using namespace fastreg::node::test;
 
 namespace {
 
-struct SizesOrigin : FakeOrigin {
-    void blob_size(const std::string&, const Digest&, OnSize done) override {
-        ++asked;
-        done(says);
-    }
-    Result<std::uint64_t> says = std::uint64_t{7};
-    int asked = 0;
-};
-
 /// A node among many, whose owners are played here. They take no write.
 struct OwnersAway : LoneNode {
     static constexpr const char* kOurs = "team/app";
@@ -82,7 +73,7 @@ struct OwnersAway : LoneNode {
     const Digest image = digest_of(HashAlg::sha256, as_bytes("manifest"));
     std::vector<repo::Row> rows;
     std::map<std::string, std::ptrdiff_t> answering;  // owners, by repository; else all three
-    SizesOrigin origin;
+    SizesOrigin origin{std::uint64_t{7}};
     Mirror mirror;
     Service service;
     std::uint64_t size = 0;

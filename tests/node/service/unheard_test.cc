@@ -10,16 +10,6 @@ using namespace fastreg::node::test;
 
 namespace {
 
-/// Gives the size of no blob.
-struct FarOrigin : FakeOrigin {
-    void blob_size(const std::string&, const Digest&, OnSize done) override {
-        ++asked;
-        done(std::unexpected<Error>(says));
-    }
-    Error says{Errc::network, 0, "cannot connect"};
-    int asked = 0;
-};
-
 struct Unheard : LoneNode {
     Unheard() : mirror(core, {{"quay.io", &origin}}, {.first_is_default = true}), service(core, {.uploads = {}}) {}
     void meet_owners() {
@@ -47,7 +37,7 @@ struct Unheard : LoneNode {
 
     const registry::Name name{{}, "team/app", {}};
     const Digest layer = digest_of(HashAlg::sha256, as_bytes("layer"));
-    FarOrigin origin;
+    SizesOrigin origin{fail(Errc::network, "cannot connect")};
     Mirror mirror;
     Service service;
     int status = 0;
@@ -120,7 +110,7 @@ TEST_CASE_FIXTURE(Unheard, "a mirror that the members suspect asks its registry 
     }
     SUBCASE("what the registry has answered is no sign of a jam") {
         hear_suspicion(core);
-        origin.says = {Errc::unavailable, 0, "too many requests from here"};
+        origin.says = fail(Errc::unavailable, "too many requests from here");
         ask_for_blob();
         pass(1s);
         CHECK(status == 503);
@@ -144,12 +134,12 @@ TEST_CASE_FIXTURE(Unheard, "a mirror that the members suspect asks its registry 
     }
     SUBCASE("the jam ends") {
         SUBCASE("no connection was made") {}
-        SUBCASE("the registry was passed over for its silence") { origin.says.code = Errc::timeout; }
+        SUBCASE("the registry was passed over for its silence") { origin.says.error().code = Errc::timeout; }
         hear_suspicion(core);
         ask_for_blob();
         pass(20s);
         REQUIRE(status == 0);
-        origin.says = {Errc::not_found, 0, "no such blob"};
+        origin.says = fail(Errc::not_found, "no such blob");
         pass(8s);
         CHECK(status == 404);  // the registry's word
     }
@@ -188,10 +178,12 @@ TEST_CASE_FIXTURE(Unheard, "so it does for a layer that a manifest names, when n
         }
     };
     ask_for_blob();
-    jam(7);
+    jam(1);
+    REQUIRE(origin.asked == 0);  // it has the row
+    jam(6);
     REQUIRE(origin.asked > 0);
     REQUIRE(status == 0);
-    origin.says = {Errc::not_found, 0, "no such blob"};
+    origin.says = fail(Errc::not_found, "no such blob");
     jam(8);
     CHECK(status == 404);
 }
