@@ -145,6 +145,8 @@ class FirstHand {
     // first_hand_fetcher.cc
     /// Another node had the lease by the last word, its link holds, and a chunk came not long ago, or one of a sibling.
     [[nodiscard]] bool still_follows(const Digest& digest, const Pull& pull);
+    /// It has asked only to see whether the lease is free: it neither has it, nor knows of a fetcher that has failed.
+    [[nodiscard]] bool is_in_no_hurry(const Pull& pull);
     /// That node is ahead and has left requests unanswered, and for a while no chunk has come, of a sibling either.
     [[nodiscard]] bool follows_mute(const Digest& digest, const Pull& pull);
     /// It is a neighbour, and says that it has more chunks than this node.

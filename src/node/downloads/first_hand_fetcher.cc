@@ -25,6 +25,12 @@ bool FirstHand::still_follows(const Digest& digest, const Pull& pull) {
            parts_.now() < moved + kTrustOverGrant;
 }
 
+bool FirstHand::is_in_no_hurry(const Pull& pull) {
+    const directory::Terms& asked = pull.terms;
+    const bool succeeds = asked.stalled || asked.unserved || asked.quicker || parts_.now() < pull.succeeds_by;
+    return !asked.holds && !succeeds && outage_of(pull.fetcher) == nullptr;
+}
+
 bool FirstHand::follows_mute(const Digest& digest, const Pull& pull) {
     const Instant now = parts_.now();
     if (pull.terms.holds || pull.owed > now - kOwedFor || !parts_.transfer.overdue(now, pull.fetcher)) return false;

@@ -68,6 +68,7 @@ void FirstHand::on_lease(const directory::LeaseSaid& said) {
         return;
     }
     pull.queued = false;
+    const bool late_once = std::exchange(pull.owner_in_time, !said.by_deputy) && said.by_deputy;
     const ChunkIndex here = pull.partial ? pull.partial->map().set_count() : 0;
     const bool got_on = here > std::exchange(pull.seen, here);
     if (got_on || (pull.passes && events_.waits_for_readers(digest))) pull.has_moved();
@@ -80,7 +81,8 @@ void FirstHand::on_lease(const directory::LeaseSaid& said) {
     if (pull.beside && follows && got_on) return over(digest, false);
     if (!said.granted) return follow(digest, pull, said);
     // A deputy has not heard of the holder; and the lease of one that has it all runs out while it shares it out.
-    if (still_follows(digest, pull) && (said.by_deputy || whole_at_neighbour(digest))) {
+    const bool doubtful = said.by_deputy || whole_at_neighbour(digest);
+    if ((doubtful && still_follows(digest, pull)) || (late_once && is_in_no_hurry(pull))) {
         pull.give_back_lease();
         pull.wake = parts_.now() + kWaitForOther;
         return;
@@ -91,6 +93,7 @@ void FirstHand::on_lease(const directory::LeaseSaid& said) {
         pull.keep_lease();
     } else if (!pull.terms.holds) {
         pull.terms.fence = 0;
+        log::info("upstream.owner_late", {{"digest", digest.brief()}});
     }
     const bool anew = !std::exchange(pull.terms.holds, true);
     if (Meters* meters = parts_.options.meters; meters != nullptr && anew) meters->upstream_leases.add();

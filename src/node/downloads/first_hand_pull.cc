@@ -184,6 +184,7 @@ void FirstHand::Pull::go_apart() {
     lease = digest_of(HashAlg::sha256, as_bytes(lease.str() + " apart"));
     ++apart;
     terms = {.scope = terms.scope};
+    owner_in_time = false;
     moved = parts_.now();
 }
 

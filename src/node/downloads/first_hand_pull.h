@@ -77,6 +77,8 @@ class FirstHand::Pull final : public OutsideFetch {
     Instant queued_until{};
     /// When `fetcher` was first seen to be ahead, since `moved`.
     Instant owed = Instant::never();
+    /// The last word on `lease` was no deputy's.
+    bool owner_in_time = false;
     /// `fetcher` was silent, and the directory has yet to hear it.
     bool accuses = false;
     /// Or slow.

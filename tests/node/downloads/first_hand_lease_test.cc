@@ -128,6 +128,34 @@ TEST_CASE_FIXTURE(LeaseStory, "who follows a fetcher does not take its place at 
     CHECK(origin.offsets.size() == 1);
 }
 
+TEST_CASE_FIXTURE(LeaseStory, "who has waited long does not fetch because its owner is late for once") {
+    // Nodes that wait ask each second for each layer: on busy processors one answer took 200 ms, and it came twice.
+    for (unsigned n = 1; n <= 8; ++n) meet(core, n);
+    const Digest cold = in_shard_of_others(core, digest);
+    const NodeId first_owner = core.directory().owners(cold).front();
+    int is_late = 0;  // for so many questions
+    const auto owners_answer = [&](Duration time) {
+        for (const Instant end = core.now() + time; core.now() < end; pass(20ms)) {
+            for (unsigned n = 1; n <= 8; ++n) meet(core, n, ++epoch);
+            for (const auto& [to, frame] : std::exchange(net.sent, {})) {
+                const auto message = wire::decode_directory(frame);
+                const auto* ask = message ? std::get_if<wire::LeaseAsk>(&*message) : nullptr;
+                if (ask == nullptr || ask->done || (to == first_owner && is_late-- > 0)) continue;
+                const wire::LeaseReply reply{ask->request, cold, to == first_owner ? peer(9) : core.gossip().self().id};
+                core.on_frame(to, wire::Purpose::directory, wire::encode(reply));
+            }
+        }
+    };
+    want(cold, blob.size());
+    owners_answer(6s);
+    REQUIRE(origin.offsets.empty());
+    std::size_t fetches = 0;
+    SUBCASE("once") { is_late = 1; }
+    SUBCASE("but twice in a row will do") { is_late = 2, fetches = 1; }
+    owners_answer(3s);
+    CHECK(origin.offsets.size() == fetches);
+}
+
 TEST_CASE_FIXTURE(LeaseStory, "a lease that runs out is not taken at once while its holder shares the blob out") {
     const Digest own = owned_here();
     other_asks(own);
