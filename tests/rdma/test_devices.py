@@ -13,7 +13,7 @@ def main():
     for device, (address, _) in DEVICES.items():
         code, output = guest(device, f"""
             rdma resource show > /run/before
-            FR_RDMA_ADDR={address} {"FR_RDMA_CYCLES=200" if BRIEF else ""} {OUT}/rdma_test; code=$?
+            FR_RDMA_ADDR={address} {"FR_RDMA_CYCLES=200" if BRIEF else ""} {OUT}/rdma_test --duration; code=$?
             rdma resource show > /run/after
             cmp /run/before /run/after && echo 'resources: the same'
             cat /run/after; exit $code""", 600)

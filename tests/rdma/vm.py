@@ -17,7 +17,9 @@ VM = os.path.join(ROOT, "tools", "rdma-vm")
 FASTREG = os.environ.get("FASTREG", f"{ROOT}/build/tests/fastreg")
 RDMA_TEST = os.environ.get("FR_RDMA_TEST", f"{ROOT}/build/tests/tests/rdma/rdma_test")
 OUT = "/run/out"
+MACHINE_HANGS = 125  # an exit code of tools/rdma-vm
 BRIEF = bool(os.environ.get("FR_BRIEF"))  # tools/check --brief
+FAILED_CASE = re.compile(r"^FAILED |ERROR: ", re.M)
 DEVICES = {"rxe0": ("10.77.0.1", "dummy0"), "siw0": ("10.78.0.1", "dummy1")}
 signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))  # so that a guest's folder is removed
 
@@ -43,13 +45,31 @@ def bring(out):
         shutil.copy(f"{ROOT}/{path}", f"{out}/{path}")
 
 
-def guest(name, script, seconds, memory="3G", bring_more=lambda out: None, processors=2):
+def guest(name, *arguments, **options):
     """Runs a shell script in a VM of its own; its exit code and all it printed. What it says of its steps and cases is
-    shown as it comes, with `name` before it: one that hangs has said where."""
+    shown as it comes, with `name` before it: one that hangs has said where.
+
+    A machine that hangs as a whole is started once more, and that is told: the emulator can lock up (see
+    tools/rdma-vm), and no program should be able to stop a kernel. A program that hangs gets no second try."""
+    code, output = guest_once(name, *arguments, **options)
+    if code != MACHINE_HANGS or FAILED_CASE.search(output):
+        return code, output
+    print(f"AGAIN {name}: {last_words(output)}", flush=True)
+    return guest_once(name, *arguments, **options)
+
+
+def last_words(output):
+    """On one line, and without brackets, where tools/check would end it."""
+    lines = [line.strip() for line in output.splitlines() if line.strip("= \r")]
+    return " | ".join(line[:120] for line in lines[-4:]).replace("(", "[").replace(")", "]")
+
+
+def guest_once(name, script, seconds, memory="3G", bring_more=lambda out: None, processors=2, silence=120):
     with tempfile.TemporaryDirectory() as out:
         bring(out)
         bring_more(out)
-        vm = [VM, "--out", out, "--mem", memory, "--cpus", str(processors), "--timeout", str(seconds)]
+        vm = [VM, "--out", out, "--mem", memory, "--cpus", str(processors), "--timeout", str(seconds),
+              "--silence", str(silence)]
         print(f"{name}: step: a machine starts, for {seconds} s at most", flush=True)
         said = []
         with subprocess.Popen([*vm, "--", "bash", "-c", script], cwd=ROOT, text=True, errors="replace",
@@ -94,6 +114,6 @@ def count(counts, name, code, output):
         # Indented: its closing lines are counted above, and tools/check would count them again.
         print("".join(f"  {line}\n" for line in output[-6000:].splitlines()))
     if not seen:
-        counts.failed.append(f"{name} said nothing (exit {code})")
+        counts.failed.append(f"{name} did not get to its end, exit {code}: {last_words(output)}")
     elif code != 0 and not counts.failed:
         counts.failed.append(f"{name} exit {code}")

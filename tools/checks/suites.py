@@ -122,7 +122,8 @@ def rdma(runner, tally):
     runner.end += time.monotonic() - start
     if code != 0:
         raise RuntimeError(f"tools/rdma-vm does not start: {tail(output)}")
-    python_tests(runner, tally, "rdma", {"FR_BRIEF": "1" if BRIEF else ""}, without=["test_image.py"] if BRIEF else [])
+    python_tests(runner, tally, "rdma", {"FR_BRIEF": "1" if BRIEF else ""},
+                 without=["test_image.py", "test_vm.py"] if BRIEF else [])
 
 
 def fuzz(runner, tally):
@@ -277,7 +278,8 @@ LEFT_OUT = {
     fuzz: ALL_OF_IT,
     asan: "UBSan; the simulator's stories, which sim runs without a sanitizer",
     tsan: ALL_OF_IT,
-    rdma: "the image; two machines on Soft-iWARP; all but six cases of real nodes; 1,800 of 2,000 connections",
+    rdma: "the image; two machines on Soft-iWARP; all but six cases of real nodes; 1,800 of 2,000 connections; "
+          "the test of a machine that hangs",
     bench: ALL_OF_IT,
 }
 
