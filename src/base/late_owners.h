@@ -3,6 +3,7 @@
 // (docs/decisions/0087). They are still asked, but the next one is asked with them. A value.
 #pragma once
 
+#include <algorithm>
 #include <map>
 
 #include "base/ids.h"
@@ -25,7 +26,16 @@ class LateOwners {
     void on_member(Instant now, const Member& member) {
         member.state == MemberState::suspect ? on_late(now, member.id) : on_heard(member.id);
     }
+    /// Those that were late with questions of another kind. Takes time by their number, as does any().
+    void add(Instant now, const LateOwners& others) {
+        for (const auto& [owner, until] : others.until_) {
+            if (now < until && !contains(now, owner)) on_late(now, owner);
+        }
+    }
 
+    [[nodiscard]] bool any(Instant now) const {
+        return std::ranges::any_of(until_, [&](const auto& entry) { return now < entry.second; });
+    }
     [[nodiscard]] bool contains(Instant now, const NodeId& owner) const {
         const auto found = until_.find(owner);
         return found != until_.end() && now < found->second;

@@ -26,7 +26,8 @@ void Asker::look_up(Instant now, LookupId id, const Digest& digest, Intent inten
     q.in_line_until = now + std::max(mesh_.table.time_in_line(), in_turn);
     const auto zone = mesh_.zone_of(mesh_.self);
     // The downloaders of a zone stand in one line: their places in it say who fetches from other zones.
-    if (zone.empty() || intent != Intent::download) mesh_.rng.shuffle(q.to_ask);
+    q.by_rank = !zone.empty() && intent == Intent::download;
+    if (!q.by_rank) mesh_.rng.shuffle(q.to_ask);
     std::stable_partition(q.to_ask.begin(), q.to_ask.end(),
                           [&](const NodeId& n) { return mesh_.zone_of(n) == zone; });
     const auto it = open_.emplace(mesh_.new_request(), std::move(q)).first;
@@ -55,6 +56,11 @@ bool Asker::take(Question& q, const wire::LookupReply& reply) const {
     return !reply.not_yet && !reply.holders.empty();
 }
 
+bool Asker::asks_all(Instant now, const Question& q) const {
+    const Duration usual = mesh_.options.owner_timeout;
+    return !q.by_rank && mesh_.table.in_a_crowd(usual) == usual && mesh_.late.any(now);
+}
+
 bool Asker::ask_next(Instant now, RequestId request, Question& q, Outbox& out) {
     q.next_at = now + mesh_.table.in_a_crowd(mesh_.options.owner_timeout);
     if (q.to_ask.empty()) return !q.waiting.empty();
@@ -62,7 +68,7 @@ bool Asker::ask_next(Instant now, RequestId request, Question& q, Outbox& out) {
         q.waiting.push_back(q.to_ask.front());
         q.to_ask.erase(q.to_ask.begin());
         out.emplace_back(Send{q.waiting.back(), wire::Lookup{request, q.digest, q.intent == Intent::download}});
-    } while (!q.to_ask.empty() && mesh_.late.contains(now, q.waiting.back()));
+    } while (!q.to_ask.empty() && (mesh_.late.contains(now, q.waiting.back()) || asks_all(now, q)));
     return true;
 }
 

@@ -32,6 +32,7 @@ class Asker {
         std::vector<NodeId> silent;   // failed or too late
         Instant next_at = Instant::never();
         Instant in_line_until{};      // at an owner, perhaps
+        bool by_rank = false;         // its answer should be the same owner's as that of its neighbours
         bool authoritative = false;
         std::size_t answers = 0;
         std::optional<std::uint64_t> size;
@@ -41,6 +42,8 @@ class Asker {
 
     /// True when there is nothing more to wait for.
     [[nodiscard]] bool take(Question& q, const wire::LookupReply& reply) const;
+    /// Where one node hangs, more may. In a crowd owners are late for the many questions, and need no more of them.
+    [[nodiscard]] bool asks_all(Instant now, const Question& q) const;
     /// Asks the next owner, and more while those are late; false when none is left and nobody is waited for.
     bool ask_next(Instant now, RequestId request, Question& q, Outbox& out);
     void finish(Open::iterator it, Outbox& out);

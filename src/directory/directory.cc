@@ -48,6 +48,8 @@ void Directory::on_member(Instant now, const Member& member, Outbox& out) {
     if (!member.reachable() && member.id != p.mesh.self) on_unreachable(now, member.id, out);
 }
 
+void Directory::on_late(Instant now, const LateOwners& owners) { parts_->mesh.late.add(now, owners); }
+
 void Directory::on_message(Instant now, const NodeId& from, const wire::DirectoryMessage& message,
                            Outbox& out) {
     auto& p = *parts_;

@@ -6,6 +6,7 @@
 #include <memory>
 #include <string>
 
+#include "base/late_owners.h"
 #include "base/member.h"
 #include "base/random.h"
 #include "directory/types.h"
@@ -25,6 +26,8 @@ class Directory {
                     Outbox& out);
     /// A send to `node` failed or its link broke: what it was asked is asked elsewhere at once.
     void on_unreachable(Instant now, const NodeId& node, Outbox& out);
+    /// They have left other questions unanswered: look-ups do not wait to find that out again.
+    void on_late(Instant now, const LateOwners& owners);
 
     /// This node holds (part of) a blob; again with another kind when that changes. Kind is not none.
     void on_have(Instant now, const Digest& digest, std::uint64_t size, HolderKind kind, Outbox& out);
@@ -41,7 +44,7 @@ class Directory {
     void cancel(LookupId id);
 
     /// May this node fetch `subject` from outside the mesh? Ends in exactly one LeaseSaid, often before this returns;
-    /// within owner_timeout * 3 at the latest (confirm_timeout more for a lease without a fence). One of all that ask
+    /// within owner_timeout * 5 at the latest (confirm_timeout more for a lease without a fence). One of all that ask
     /// may; it asks again while it fetches, well within lease_lifetime, and gives the right back when the fetch has
     /// ended. `subject` is a blob, or a hash of what has no digest yet; `terms` say which chunks of a blob, by whose
     /// right, and whether the fetch gets on.

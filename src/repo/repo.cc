@@ -248,6 +248,8 @@ void Repo::on_deadline(Instant now, std::uint64_t wall_ms, Outbox& out) {
     }
 }
 
+const LateOwners& Repo::late_owners() const { return parts_->mesh.late; }
+
 Instant Repo::next_deadline() const {
     const auto& p = *parts_;
     return std::min({p.mesh.table.next_deadline(), p.sync.next_deadline(),

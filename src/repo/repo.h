@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/late_owners.h"
 #include "base/member.h"
 #include "base/random.h"
 #include "repo/types.h"
@@ -61,6 +62,9 @@ class Repo {
     [[nodiscard]] std::size_t kept_alone() const;
     /// Owners that do not have all of them on disk yet.
     [[nodiscard]] std::vector<NodeId> hand_over_waits_for() const;
+
+    /// Of reads, as on_deadline() finds them.
+    [[nodiscard]] const LateOwners& late_owners() const;
 
     /// Early or twice is harmless.
     void on_deadline(Instant now, std::uint64_t wall_ms, Outbox& out);

@@ -111,6 +111,33 @@ TEST_CASE("an owner that hangs costs that moment once, and a suspected one nothi
     CHECK(waited == expected);
 }
 
+TEST_CASE("a quarter that hangs costs that moment once, too, and nothing where reads have found one of them late") {
+    // Each was waited for when it was first asked: a layer stood still for 200 ms for its rows, and then for 400 more.
+    Net net(6);
+    for (std::uint64_t n = 0; n < 16; ++n) net.start(n);
+    net.run_for(3s);
+    for (std::uint64_t i = 0; i < 60; ++i) net.have(0, blob(i), HolderKind::cache);
+    net.run_for(1s);
+    for (std::uint64_t n = 12; n < 16; ++n) net.silent.insert(node_id(n));
+    Duration expected = Options{}.owner_timeout;
+    SUBCASE("nobody has noticed") {}
+    SUBCASE("a read has") {
+        LateOwners of_reads;
+        of_reads.on_late(net.now, node_id(12));
+        net.at(1).core->on_late(net.now, of_reads);
+        expected = {};
+    }
+    Duration waited{};
+    for (std::uint64_t i = 0; i < 60; ++i) {
+        const auto hangs = [&](const NodeId& owner) { return net.silent.contains(owner); };
+        if (std::ranges::all_of(net.at(1).core->owners(blob(i)), hangs)) continue;
+        const auto begin = net.now;
+        CHECK(names(net.look_up(1, blob(i)), 0));
+        waited += (net.now - begin) / Options{}.owner_timeout * Options{}.owner_timeout;
+    }
+    CHECK(millis_of(waited) == millis_of(expected));
+}
+
 TEST_CASE("owners that were late are given up no sooner than others") {
     // They may seem so because this node's questions stand behind its chunks.
     Net net(6);

@@ -82,6 +82,7 @@ void Core::on_deadline() {
     if (parts_.directory.next_deadline() <= now) parts_.directory.on_deadline(now, parts_.directory_out);
     if (parts_.repo.next_deadline() <= now) {
         parts_.repo.on_deadline(now, parts_.net.wall_ms(), parts_.repo_out);
+        parts_.directory.on_late(now, parts_.repo.late_owners());
     }
     if (parts_.transfer.next_deadline() <= now) parts_.transfer.on_deadline(now, parts_.transfer_out);
     if (parts_.owners.next_deadline() <= now) parts_.owners.on_deadline(now);
