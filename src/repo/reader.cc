@@ -21,7 +21,7 @@ bool is_shared(const Query& query) { return !query.range || (query.limit == 1 &&
 std::string question_of(std::string_view repository, const Query& query) {
     std::string question(repository);
     question += {'\0', query.range ? 'r' : '-', query.follow ? 'f' : '-', query.deleted ? 'd' : '-',
-                 query.one_will_do ? '1' : '-'};
+                 query.one_will_do ? '1' : '-', query.none_will_do ? '0' : '-'};
     return question + query.key;
 }
 
@@ -103,21 +103,28 @@ void Reader::round(Instant now, Read read, Outbox& out) {
 void Reader::go_on(Instant now, Open::iterator it, std::size_t extra, Outbox& out) {
     if (enough(it->second)) return join(now, it, out);
     const bool ends = one_does(now, it->second);
-    if (ends || !give_up(it, out)) ask(now, it->first, it->second, extra, out);  // late ones answer for the next read
+    if (ends || !give_up(now, it, out)) ask(now, it->first, it->second, extra, out);  // late ones answer for the next
     if (ends) join(now, it, out);
 }
 
-bool Reader::give_up(Open::iterator it, Outbox& out) {
+bool Reader::give_up(Instant now, Open::iterator it, Outbox& out) {
     const Read& read = it->second;
     const auto& owners = mesh_.table.of(read.shard);
     const auto hoped = std::ranges::count_if(owners, [&](const NodeId& owner) {
         return read.answers.contains(owner) || !mesh_.gone(owner);
     });
-    if (owners.empty() || static_cast<std::size_t>(hoped) >= read_quorum(owners.size())) return false;
-    if (read.query.one_will_do && hoped > 0 && read.answers.empty()) return false;
-    const auto ended = open_.extract(it);
-    end(ended.mapped(), std::unexpected<Error>(missing(ended.mapped())), false, out);
+    const bool enough_left = owners.empty() || static_cast<std::size_t>(hoped) >= read_quorum(owners.size());
+    const bool one_left = read.query.one_will_do && hoped > 0 && read.answers.empty();
+    if ((enough_left || one_left) && !none_does(now, read)) return false;
+    end_unanswered(now, it, out);
     return true;
+}
+
+void Reader::end_unanswered(Instant now, Open::iterator it, Outbox& out) {
+    const auto ended = open_.extract(it);
+    Error error = missing(ended.mapped());
+    if (none_does(now, ended.mapped())) error.code = Errc::network;
+    end(ended.mapped(), std::unexpected<Error>(std::move(error)), false, out);
 }
 
 void Reader::ask_self(Read& read) const {
@@ -189,7 +196,14 @@ bool Reader::one_does(Instant now, const Read& read) const {
     const auto has_it = [&](const auto& entry) {
         return std::ranges::any_of(entry.second.rows, [&](const Row& r) { return !r.tombstone && !mesh_.outlived(r); });
     };
-    if (!read.query.range && !std::ranges::all_of(read.answers, has_it)) return false;
+    return (read.query.range || std::ranges::all_of(read.answers, has_it)) && rest_is_away(now, read);
+}
+
+bool Reader::none_does(Instant now, const Read& read) const {
+    return read.query.none_will_do && read.answers.empty() && rest_is_away(now, read);
+}
+
+bool Reader::rest_is_away(Instant now, const Read& read) const {
     return std::ranges::all_of(mesh_.owners_of(read.shard, read.views), [&](const NodeId& owner) {
         if (read.answers.contains(owner)) return true;
         return owner != mesh_.self && (!mesh_.table.reachable(owner) || mesh_.late.contains(now, owner));
@@ -257,7 +271,7 @@ void Reader::on_unreachable(Instant now, const NodeId& node, Outbox& out) {
         if (at->second.waiting.erase(node) > 0) at->second.trouble[node] = "not reachable";
         if (one_does(now, at->second)) {
             join(now, at, out);
-        } else if (!give_up(at, out) && at->second.trouble.contains(node)) {
+        } else if (!give_up(now, at, out) && at->second.trouble.contains(node)) {
             ask(now, at->first, at->second, 0, out);
         }
     }
@@ -395,9 +409,8 @@ void Reader::on_deadline(Instant now, Outbox& out) {
         ask_self(read);
         if (enough(read) || one_does(now, read)) {
             join(now, it, out);
-        } else if (read.deadline <= now) {
-            const auto ended = open_.extract(it);
-            end(ended.mapped(), std::unexpected<Error>(missing(ended.mapped())), false, out);
+        } else if (read.deadline <= now || none_does(now, read)) {
+            end_unanswered(now, it, out);
         } else {
             let_next(read);
             read.leads = false;

@@ -63,10 +63,15 @@ class Reader {
     [[nodiscard]] bool enough(const Read& read) const;
     /// Query::or_of_one(): what it asks for was said, and no more owners are to be expected.
     [[nodiscard]] bool one_does(Instant now, const Read& read) const;
+    /// Query::or_of_none(): no owner has said anything, and none is to be expected.
+    [[nodiscard]] bool none_does(Instant now, const Read& read) const;
+    /// Each owner that has not answered is gone or late.
+    [[nodiscard]] bool rest_is_away(Instant now, const Read& read) const;
     /// What was said by another count of the owners than this node's is asked for again: the counts meet.
     void forget_others(Read& read) const;
     /// Too many owners are gone for this read to end well. Ends it.
-    bool give_up(Open::iterator it, Outbox& out);
+    bool give_up(Instant now, Open::iterator it, Outbox& out);
+    void end_unanswered(Instant now, Open::iterator it, Outbox& out);
     /// Ends the read, well or not, or asks who is needed and `extra` more.
     void go_on(Instant now, Open::iterator it, std::size_t extra, Outbox& out);
     /// Joins the answers of a round; ends the read or starts the next round.

@@ -59,6 +59,7 @@ struct Query {
     bool deleted = false;   // rows that say "deleted" are answered, too, as tombstones
     bool one_will_do = false;  // see or_of_one()
     bool hurried = false;      // see in_a_hurry()
+    bool none_will_do = false;  // see or_of_none()
 
     [[nodiscard]] static Query one(std::string key) { return {false, std::move(key), {}, 1, false}; }
     [[nodiscard]] static Query one_even_deleted(std::string key) {
@@ -71,6 +72,12 @@ struct Query {
     /// instead of two. Else the tag's alone; whether there is a manifest is then a question of its own.
     [[nodiscard]] static Query tag(std::string key) { return {false, std::move(key), {}, 2, true}; }
 
+    /// The same, but it fails with Errc::network as soon as all owners are gone or late, and none has said anything:
+    /// for who can do without them (docs/decisions/0088).
+    [[nodiscard]] Query or_of_none(this Query query) {
+        query.none_will_do = true;
+        return query;
+    }
     /// The same, but where all owners but one are gone or late, that one's word is taken, though it may have missed a
     /// write (docs/decisions/0087). Of a key only that it is there; of a range whatever it has, with GetDone::more.
     [[nodiscard]] Query or_of_one(this Query query) {

@@ -46,6 +46,30 @@ struct LoneOwner {
 
 }  // namespace
 
+TEST_CASE_FIXTURE(LoneOwner, "who can do without the owners hears soon that all three are away, but not before") {
+    // A layer waited for 2 to 7 s, and then came by its manifest.
+    const Query query = Query::one("b/layer").or_of_one().or_of_none().in_a_hurry();
+    for (const std::uint64_t away : {owners[0], owners[1]}) hang(away);
+    CHECK(rows_at(others[0], query) == "1");
+    hang(owners[2]);
+    CHECK(rows_at(others[1], query) == "!");
+    CHECK((took >= 200ms && took <= 250ms));
+    CHECK(rows_at(others[1], query) == "!");
+    CHECK(took <= 50ms);
+    CHECK(rows_at(others[1]) == "!");
+    CHECK(took >= 2s);
+}
+
+TEST_CASE_FIXTURE(LoneOwner, "nor is it told that all are away when the last one knows of a delete") {
+    const Query query = Query::one("b/layer").or_of_one().or_of_none().in_a_hurry();
+    REQUIRE(net.put(others[0], "app", {gone("b/layer")}));
+    net.run_for(1s);
+    for (const std::uint64_t away : {owners[0], owners[1]}) hang(away);
+    CHECK(net.get(others[1], "app", query).rows.error().code == Errc::unavailable);
+    hang(owners[2]);
+    CHECK(net.get(others[1], "app", query).rows.error().code == Errc::network);
+}
+
 TEST_CASE_FIXTURE(LoneOwner, "a layer is found by the word of the one owner that is left") {
     // Of fan-outs that lost a quarter of their nodes, one in seven ended with 503 on all the others.
     Duration most = 50ms;
