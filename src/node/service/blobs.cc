@@ -9,30 +9,49 @@ namespace r = registry;
 
 void Service::get_blob(r::GetBlob ask, OnAnswer answer) {
     const std::string repository = ask.name.repository;
-    const repo::Query row = repo::Query::one(repo::blob_key(ask.digest));
-    core_.read_rows(
-        repository, ask.head ? row : row.or_of_one(), Core::Wait::behind_chunks,
-        [this, ask = std::move(ask), answer = std::move(answer)](Result<std::vector<repo::Row>> rows, bool) {
-            if (!rows) return say(answer, refusal(rows.error(), r::ErrorCode::blob_unknown));
-            if (rows->empty()) {
-                return say(answer, refusal(r::ErrorCode::blob_unknown,
-                                           "no blob " + ask.digest.str() + " in " + r::as_written(ask.name)));
-            }
-            const auto link = repo::BlobLinkValue::decode(rows->front().value);
-            if (!link) return say(answer, refusal(link.error(), r::ErrorCode::blob_unknown));
-            auto plan = r::blob_plan(ask.digest, link->size, ask.range, ask.if_none_match);
-            if (ask.head) {
-                // Who hears that it is here may leave out its upload: its homes are told, or it is not here.
-                return core_.touch(ask.digest, link->size, [ask, plan, answer](bool stamped) {
-                    if (stamped) return say(answer, r::Answer{plan.head, plan.body});
-                    say(answer, refusal(r::ErrorCode::blob_unknown, "no node that keeps blob " + ask.digest.str() +
-                                                                        " answers; push it again"));
-                });
-            }
-            if (!plan.has_bytes()) return say(answer, r::Answer{std::move(plan.head), std::move(plan.body)});
-            core_.downloads().correct_size(ask.digest, link->size);
-            send_blob(std::move(plan), ask.digest, link->size, answer);
+    const Digest digest = ask.digest;
+    const bool head = ask.head;
+    auto send = [this, ask = std::move(ask), answer = std::move(answer)](Result<std::vector<repo::Row>> rows, bool,
+                                                                         std::optional<std::uint64_t> named = {}) {
+        if (named) return send_own_blob(ask, *named, answer);
+        if (!rows) return say(answer, refusal(rows.error(), r::ErrorCode::blob_unknown));
+        if (rows->empty()) {
+            return say(answer, refusal(r::ErrorCode::blob_unknown,
+                                       "no blob " + ask.digest.str() + " in " + r::as_written(ask.name)));
+        }
+        const auto link = repo::BlobLinkValue::decode(rows->front().value);
+        if (!link) return say(answer, refusal(link.error(), r::ErrorCode::blob_unknown));
+        send_own_blob(ask, link->size, answer);
+    };
+    const repo::Query row = repo::Query::one(repo::blob_key(digest));
+    if (head) return core_.read_rows(repository, row, Core::Wait::behind_chunks, std::move(send));
+    read_for_blob(repository, row.or_of_one(), digest, repository, std::move(send));
+}
+
+void Service::read_for_blob(const std::string& repository, const repo::Query& query, const Digest& blob,
+                            const std::string& named_in, OnBlobRows then) {
+    constexpr Core::Wait kWait = Core::Wait::behind_chunks;
+    const repo::Query first = given_.any_of(named_in) ? query.or_of_none() : query;
+    core_.read_rows(repository, first, kWait, [=, this, then = std::move(then)](auto rows, bool more) {
+        if (rows || rows.error().code != Errc::network) return then(std::move(rows), more, std::nullopt);
+        if (const auto size = given_.size_of(core_.now(), named_in, blob)) return then(std::move(rows), more, size);
+        core_.read_rows(repository, query, kWait, std::bind_back(then, std::nullopt));
+    });
+}
+
+void Service::send_own_blob(const r::GetBlob& ask, std::uint64_t size, const OnAnswer& answer) {
+    auto plan = r::blob_plan(ask.digest, size, ask.range, ask.if_none_match);
+    if (ask.head) {
+        // Who hears that it is here may leave out its upload: its homes are told, or it is not here.
+        return core_.touch(ask.digest, size, [ask, plan, answer](bool stamped) {
+            if (stamped) return say(answer, r::Answer{plan.head, plan.body});
+            say(answer, refusal(r::ErrorCode::blob_unknown,
+                                "no node that keeps blob " + ask.digest.str() + " answers; push it again"));
         });
+    }
+    if (!plan.has_bytes()) return say(answer, r::Answer{std::move(plan.head), std::move(plan.body)});
+    core_.downloads().correct_size(ask.digest, size);
+    send_blob(std::move(plan), ask.digest, size, answer);
 }
 
 void Service::send_blob(r::BlobPlan plan, const Digest& digest, std::uint64_t size, OnAnswer answer) {
@@ -70,6 +89,7 @@ void Service::delete_blob(const r::DeleteBlob& ask, const Asker& asker, OnAnswer
             }
             const auto deleted = [this, repository, digest, asker, answer](Status written) {
                 if (!written) return say(answer, refusal(written.error(), r::ErrorCode::blob_unknown));
+                given_.forget(repository);
                 log_deleted("blob.deleted", repository, digest.brief(), asker);
                 say(answer, r::deleted());
             };

@@ -77,6 +77,7 @@ void Service::send_manifest_of(const repo::Row& row, const Digest& digest, bool 
                                const std::string& if_none_match, const OnAnswer& answer) {
     const auto value = repo::ManifestValue::decode(row.value);
     if (!value) return say(answer, refusal(value.error(), r::ErrorCode::manifest_unknown));
+    given_.on_given(core_.now(), row.repository, digest, value->media_type);
     if (r::matches_etag(if_none_match, digest)) return say(answer, r::not_modified(digest));
     if (head) return say(answer, r::manifest_head(digest, value->media_type, value->size));
     if (value->size > kManifestInMemory && core_.store().find(digest)) {
@@ -129,6 +130,7 @@ void Service::delete_manifest(const r::DeleteManifest& ask, const Asker& asker, 
     const std::string_view event = digest != nullptr ? "manifest.deleted" : "tag.deleted";
     const auto deleted = [this, repository, event, what, asker, answer](Status written) {
         if (!written) return say(answer, refusal(written.error(), r::ErrorCode::manifest_unknown));
+        given_.forget(repository);
         log_deleted(event, repository, what, asker);
         say(answer, r::deleted());
     };

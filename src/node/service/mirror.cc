@@ -112,16 +112,22 @@ void Service::resolve_for_digest(const Name& name, const std::string& key, Sight
     using Rows = Result<std::vector<repo::Row>>;
     const auto theirs = at_default_upstream(name, sight);
     if (!theirs) return resolve(name, sight, wait, std::move(then));
-    core_.read_rows(name.repository, any_row().or_of_one(), wait, [=, this](const Rows& ours, bool unsure) {
+    const std::optional<Digest> blob = repo::blob_of(key);
+    const bool is_ours = given_.any_of(name.repository);
+    auto decide = [=, this](const Rows& ours, bool unsure, std::optional<std::uint64_t> named = {}) {
+        if (named) return then(is_ours ? Resolved{name.repository, false} : Resolved{*theirs, true});
         if (!ours) return then(std::unexpected<Error>(ours.error()));
         if (!ours->empty()) return then(Resolved{name.repository, false});
         if (mirror_ == nullptr) return then(fail(Errc::unavailable, kStops));
-        if (!unsure) return then(Resolved{*theirs, true});
+        if (!unsure || (blob && given_.size_of(core_.now(), *theirs, *blob))) return then(Resolved{*theirs, true});
         core_.read_rows(*theirs, repo::Query::one(key).or_of_one().in_a_hurry(), [=, this](const Rows& mirrored, bool) {
             if (mirror_ == nullptr) return then(fail(Errc::unavailable, kStops));
             mirrored && !mirrored->empty() ? then(Resolved{*theirs, true}) : resolve(name, sight, wait, then);
         });
-    });
+    };
+    if (!blob) return core_.read_rows(name.repository, any_row().or_of_one(), wait, std::move(decide));
+    const std::string& named_in = is_ours ? name.repository : *theirs;
+    read_for_blob(name.repository, any_row().or_of_one(), *blob, named_in, std::move(decide));
 }
 
 OnAnswer Service::in_time(OnAnswer answer) { return deadlines_.limit(mirror_->deadline(), std::move(answer)); }
@@ -153,6 +159,7 @@ void Service::look_up(r::GetBlob ask, Sight sight, OnAnswer answer) {
         if (!name) return say(answer, refusal(name.error(), r::ErrorCode::blob_unknown));
         ask.name = {{}, std::move(name->repository), {}};
         if (!name->mirrored) return get_blob(std::move(ask), std::move(answer));
+        if (mirror_ == nullptr) return say(answer, stopping());
         const Duration patience = mirror_->patience() + core_.time_in_line();
         get_mirrored(std::move(ask), true, with_patience(std::move(answer), core_, patience));
     };
@@ -315,11 +322,11 @@ void Service::get_mirrored(r::GetManifest ask, OnAnswer answer) {
 void Service::get_mirrored(r::GetBlob ask, bool may_ask, OnAnswer answer) {
     const std::string repository = ask.name.repository;
     const Digest digest = ask.digest;
-    core_.read_rows(
-        repository, repo::Query::one(repo::blob_key(digest)).or_of_one(), Core::Wait::behind_chunks,
-        [this, ask = std::move(ask), may_ask, answer = std::move(answer)](Result<std::vector<repo::Row>> rows, bool) {
+    read_for_blob(
+        repository, repo::Query::one(repo::blob_key(digest)).or_of_one(), digest, repository,
+        [this, ask = std::move(ask), may_ask, answer = std::move(answer)](auto rows, bool, auto named) {
             if (mirror_ == nullptr) return say(answer, stopping());
-            if (!rows && (rows.error().code != Errc::unavailable || !core_.may_speak())) {
+            if (!rows && !named && (rows.error().code != Errc::unavailable || !core_.may_speak())) {
                 return say(answer, refusal(rows.error(), r::ErrorCode::blob_unknown));
             }
             if (rows && rows->empty() && may_ask) return confirm_mirrored(ask, core_.now(), answer);

@@ -18,6 +18,7 @@
 #include "node/core/core.h"
 #include "node/mirror/private_marks.h"
 #include "node/service/deadlines.h"
+#include "node/service/given_manifests.h"
 #include "node/service/link_release.h"
 #include "node/service/tag_turns.h"
 #include "registry/annotations.h"
@@ -166,6 +167,15 @@ class Service {
 
     // service/blobs.cc
     void get_blob(registry::GetBlob ask, OnAnswer answer);
+    /// `named`: the size of the blob by a manifest that was given out here; only with an error.
+    using OnBlobRows =
+        std::function<void(Result<std::vector<repo::Row>> rows, bool more, std::optional<std::uint64_t> named)>;
+    /// Rows that a client's blob waits for. Where all owners are gone or late, a manifest of `named_in` may stand in
+    /// for them (docs/decisions/0088).
+    void read_for_blob(const std::string& repository, const repo::Query& query, const Digest& blob,
+                       const std::string& named_in, OnBlobRows then);
+    /// Of a pushed one that is known to belong to the repository.
+    void send_own_blob(const registry::GetBlob& ask, std::uint64_t size, const OnAnswer& answer);
     /// From the file when it is here and whole, else as it arrives.
     void send_blob(registry::BlobPlan plan, const Digest& digest, std::uint64_t size, OnAnswer answer);
     /// Once all of it is here.
@@ -278,7 +288,8 @@ class Service {
     std::map<registry::UploadId, OpenUpload> upload_files_;
     std::set<registry::UploadId> writing_;  // with a body in hand
 
-    Recent<Digest, std::shared_ptr<const std::string>> manifests_{8U << 20U};  // bytes
+    GivenManifests::Texts manifests_{8U << 20U};  // bytes
+    GivenManifests given_{manifests_};
 };
 
 }  // namespace fastreg::node
