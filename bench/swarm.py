@@ -293,10 +293,11 @@ class Swarm:
         os.unlink(path)
         return blob
 
-    def name_as_image(self, url, blobs, node):
-        """The source at `url` gets a manifest of these, and `node` is asked for it, as by a client before its layers."""
+    def name_as_image(self, url, blobs, nodes):
+        """The source at `url` gets a manifest of these, and `nodes` are asked for it, as by clients before their layers."""
         digest = rig.push_manifest(self.rig, url, REPOSITORY, "image", [(blob.digest, blob.size) for blob in blobs], self.hosts[0])
-        rig.run("curl", "-sSf", "-o", "/dev/null", f"{node.url}/v2/{REPOSITORY}/manifests/{digest}", ns=node.ns)
+        for node in nodes:
+            rig.run("curl", "-sSf", "-o", "/dev/null", f"{node.url}/v2/{REPOSITORY}/manifests/{digest}", ns=node.ns)
 
     def copy_to(self, nodes, blobs, uplink=None):
         """Each of these nodes has them when this returns, and from then on an `uplink` of so many Mbit/s."""
