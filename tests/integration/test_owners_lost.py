@@ -29,7 +29,7 @@ def lose_owners(mesh, how):
 def test_the_layers_of_a_pushed_image_come_and_no_other_blob():
     """Each node answered 503 for the next layer."""
     for how in (signal.SIGKILL, signal.SIGSTOP):
-        with Mesh(5, "--deletes") as mesh:
+        with Mesh(5, "--deletes", "allow") as mesh:
             name, layer, unnamed = owned_by_others(mesh), os.urandom(700_000), os.urandom(1000)
             mesh[1].push_manifest(name, "v1", [layer])
             mesh[1].push_blob(name, unnamed)
