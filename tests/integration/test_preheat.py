@@ -185,7 +185,7 @@ def test_an_image_of_another_registry_is_fetched_once_for_all():
 
 def test_owners_that_stand_still_for_a_moment_do_not_fail_it():
     """One 503 for the next layer ended a node's whole pull."""
-    with Mesh(5, "--replicas", "1", "--download-limit", "2MiB") as mesh:
+    with Mesh(5, "--replicas", "1", "--download-limit", "2MiB", "--deletes", "allow") as mesh:
         causes = json.loads(mesh[1].cli("why", "team/app:v1", "--json", code=None).stdout)
         named = next(cause["owners"] for cause in causes if "owners" in cause)
         owners = [node for node in mesh.nodes if f"node{node.number}" in named]
@@ -195,6 +195,8 @@ def test_owners_that_stand_still_for_a_moment_do_not_fail_it():
                                    stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         try:
             until(lambda: puller.status()["bytes"]["in"]["peer"]["tcp"] > 500_000, "layers come")
+            # Or it would go on by the manifest (docs/decisions/0088).
+            equal(puller.request("DELETE", "/v2/team/app/manifests/v1").status, 202, "the tag is deleted")
             for owner in owners:
                 owner.process.send_signal(signal.SIGSTOP)
             first = command.stderr.readline()

@@ -161,7 +161,7 @@ def fuzz(runner, tally):
 # used no more takes longer than most cases.
 ON_DISK = {"test_kills.py", "test_crash.py", "test_faults.py"}
 # Long, and with a fifth of a processor at most.
-WAITING = {"test_cuts.py", "test_dns_seeds.py", "test_gc.py", "test_mirror.py", "test_preheat.py"}
+WAITING = {"test_cuts.py", "test_dns_seeds.py", "test_gc.py", "test_mirror.py", "test_owners_lost.py", "test_preheat.py"}
 LONGEST = {"test_mesh_rig.py"}  # twelve minutes: begun in its turn, it ended minutes after all others
 
 
