@@ -94,12 +94,7 @@ def test_nodes_that_want_the_same_hundred_layers_fetch_24_at_once():
             got = answer.result()
             equal((got.status, digest_of(got.body)), (200, digest), f"a layer: {got.body[:200]!r}")
         check(most <= 36, f"{most} connections at once: 24, and a few where layers came in another order")
-        # On busy processors an owner may stay late, and its deputy does not know who fetches (PROTOCOL.md, "Leases").
-        logs = "".join(node.log_text() for node in mesh.nodes)
-        by_deputy = [digest for digest in layers if f"upstream.owner_late digest={digest[:19]}" in logs]
-        once(upstream, set(layers) - set(by_deputy))
-        again = sum(upstream.count("GET", f"/blobs/{digest}") - 1 for digest in by_deputy)
-        check(again <= 10, f"{again} more requests for the {len(by_deputy)} layers whose owners were late")
+        once(upstream, layers)
 
 
 def test_names_of_the_mesh_are_no_registry():

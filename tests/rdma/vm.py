@@ -17,9 +17,7 @@ VM = os.path.join(ROOT, "tools", "rdma-vm")
 FASTREG = os.environ.get("FASTREG", f"{ROOT}/build/tests/fastreg")
 RDMA_TEST = os.environ.get("FR_RDMA_TEST", f"{ROOT}/build/tests/tests/rdma/rdma_test")
 OUT = "/run/out"
-MACHINE_HANGS = 125  # an exit code of tools/rdma-vm
 BRIEF = bool(os.environ.get("FR_BRIEF"))  # tools/check --brief
-FAILED_CASE = re.compile(r"^FAILED |ERROR: ", re.M)
 DEVICES = {"rxe0": ("10.77.0.1", "dummy0"), "siw0": ("10.78.0.1", "dummy1")}
 signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))  # so that a guest's folder is removed
 
@@ -45,26 +43,15 @@ def bring(out):
         shutil.copy(f"{ROOT}/{path}", f"{out}/{path}")
 
 
-def guest(name, *arguments, **options):
-    """Runs a shell script in a VM of its own; its exit code and all it printed. What it says of its steps and cases is
-    shown as it comes, with `name` before it: one that hangs has said where.
-
-    A machine that hangs as a whole is started once more, and that is told: the emulator can lock up (see
-    tools/rdma-vm), and no program should be able to stop a kernel. A program that hangs gets no second try."""
-    code, output = guest_once(name, *arguments, **options)
-    if code != MACHINE_HANGS or FAILED_CASE.search(output):
-        return code, output
-    print(f"AGAIN {name}: {last_words(output)}", flush=True)
-    return guest_once(name, *arguments, **options)
-
-
 def last_words(output):
     """On one line, and without brackets, where tools/check would end it."""
     lines = [line.strip() for line in output.splitlines() if line.strip("= \r")]
     return " | ".join(line[:120] for line in lines[-4:]).replace("(", "[").replace(")", "]")
 
 
-def guest_once(name, script, seconds, memory="3G", bring_more=lambda out: None, processors=2, silence=120):
+def guest(name, script, seconds, memory="3G", bring_more=lambda out: None, processors=2, silence=120):
+    """Runs a shell script in a VM of its own; its exit code and all it printed. What it says of its steps and cases is
+    shown as it comes, with `name` before it: one that hangs has said where."""
     with tempfile.TemporaryDirectory() as out:
         bring(out)
         bring_more(out)

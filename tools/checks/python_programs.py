@@ -61,7 +61,6 @@ def count_python(tally, name, code, output, took):
     found = re.findall(r"^(\d+) passed, (\d+) failed$", output, re.M)
     for reason in re.findall(r"^SKIPPED (.*)$", output, re.M):
         tally.skipped.append(f"{name}: {reason}")
-    tally.repeated += [f"{name} {what}" for what in re.findall(r"^AGAIN (.*)$", output, re.M)]
     if not found:
         tally.bad(f"{name}: no closing line (exit {code})")
         return

@@ -17,7 +17,6 @@ class Tally:
         self.passed = 0
         self.failed = []
         self.skipped = []
-        self.repeated = []  # what was run once more, for no fault of its own
 
     def ok(self, count=1):
         self.passed += count

@@ -51,11 +51,8 @@ def run_suites(suites, left_out=()):
         total.passed += tally.passed
         total.failed += tally.failed
         total.skipped += tally.skipped
-        total.repeated += tally.repeated
     for suite in left_out:
         print(f"not run of {suite.__name__}: {left_out[suite]}")
-    for what in total.repeated:
-        print(f"run twice: {what}")
     for name in total.failed:
         print(f"FAILED {name}")
     for row in [("suite", "passed", "failed", "skipped", "seconds", "budget", "building", "cpu"), *rows]:
