@@ -74,12 +74,17 @@ TEST_CASE("who asks in order to download is named to the next asker") {
     CHECK(net.look_up(4, blob(1)).holders.empty());
 }
 
+/// Node 0 has the blobs, and their owners know it.
+static void start_with_one_holder(Net& net, std::uint64_t nodes, std::uint64_t blobs) {
+    for (std::uint64_t n = 0; n < nodes; ++n) net.start(n);
+    net.run_for(3s);
+    for (std::uint64_t i = 0; i < blobs; ++i) net.have(0, blob(i), HolderKind::cache);
+    net.run_for(1s);
+}
+
 TEST_CASE("a dead owner costs a moment, not the answer") {
     Net net(6);
-    for (std::uint64_t n = 0; n < 6; ++n) net.start(n);
-    net.run_for(3s);
-    for (std::uint64_t i = 0; i < 30; ++i) net.have(0, blob(i), HolderKind::cache);
-    net.run_for(1s);
+    start_with_one_holder(net, 6, 30);
     SUBCASE("its link breaks") { net.kill(3); }
     SUBCASE("it hangs") { net.silent.insert(node_id(3)); }
     for (std::uint64_t i = 0; i < 30; ++i) {
@@ -91,10 +96,7 @@ TEST_CASE("a dead owner costs a moment, not the answer") {
 
 TEST_CASE("an owner that hangs costs that moment once, and a suspected one nothing") {
     Net net(6);
-    for (std::uint64_t n = 0; n < 6; ++n) net.start(n);
-    net.run_for(3s);
-    for (std::uint64_t i = 0; i < 30; ++i) net.have(0, blob(i), HolderKind::cache);
-    net.run_for(1s);
+    start_with_one_holder(net, 6, 30);
     net.silent.insert(node_id(3));
     int expected = 1;
     SUBCASE("nobody has noticed") {}
@@ -114,10 +116,7 @@ TEST_CASE("an owner that hangs costs that moment once, and a suspected one nothi
 TEST_CASE("a quarter that hangs costs that moment once, too, and nothing where reads have found one of them late") {
     // Each was waited for when it was first asked: a layer stood still for 200 ms for its rows, and then for 400 more.
     Net net(6);
-    for (std::uint64_t n = 0; n < 16; ++n) net.start(n);
-    net.run_for(3s);
-    for (std::uint64_t i = 0; i < 60; ++i) net.have(0, blob(i), HolderKind::cache);
-    net.run_for(1s);
+    start_with_one_holder(net, 16, 60);
     for (std::uint64_t n = 12; n < 16; ++n) net.silent.insert(node_id(n));
     Duration expected = Options{}.owner_timeout;
     SUBCASE("nobody has noticed") {}
