@@ -121,17 +121,21 @@ void Directory::cancel(LookupId id) {
     parts_->asker.cancel(id);
 }
 
-void Directory::ask_lease(Instant now, LookupId id, const Digest& subject, const Terms& terms, Outbox& out) {
-    parts_->leases.ask(now, id, {.subject = subject, .terms = terms}, out);
+void Directory::ask_lease(Instant now, LookupId id, const Digest& subject, const Terms& terms, Outbox& out, Wait wait) {
+    // Who fetches by a deputy's grant: the first owner alone knows whether another one does, too.
+    if (terms.holds && terms.fence == 0) wait = Wait::patiently;
+    parts_->leases.ask(now, id, {.subject = subject, .terms = terms}, wait, out);
 }
 
 void Directory::ask_share(Instant now, LookupId id, const Digest& subject, Outbox& out) {
-    parts_->leases.ask(now, id, {.subject = subject, .shared = true}, out);
+    parts_->leases.ask(now, id, {.subject = subject, .shared = true}, Wait::briefly, out);
 }
 
 void Directory::give_back_lease(Instant now, const Digest& subject, const Terms& terms, Word word, Outbox& out) {
     parts_->leases.give_back(now, subject, terms, word, out);
 }
+
+void Directory::on_pause(Instant now) { parts_->leases.on_pause(now); }
 
 void Directory::on_deadline(Instant now, Outbox& out) {
     auto& p = *parts_;

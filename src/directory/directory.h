@@ -44,11 +44,12 @@ class Directory {
     void cancel(LookupId id);
 
     /// May this node fetch `subject` from outside the mesh? Ends in exactly one LeaseSaid, often before this returns;
-    /// within owner_timeout * 5 at the latest (confirm_timeout more for a lease without a fence). One of all that ask
-    /// may; it asks again while it fetches, well within lease_lifetime, and gives the right back when the fetch has
-    /// ended. `subject` is a blob, or a hash of what has no digest yet; `terms` say which chunks of a blob, by whose
-    /// right, and whether the fetch gets on.
-    void ask_lease(Instant now, LookupId id, const Digest& subject, const Terms& terms, Outbox& out);
+    /// within owner_timeout * 5 at the latest (confirm_timeout more by `wait`, or for a lease without a fence). One of
+    /// all that ask may; it asks again while it fetches, well within lease_lifetime, and gives the right back when the
+    /// fetch has ended. `subject` is a blob, or a hash of what has no digest yet; `terms` say which chunks of a blob,
+    /// by whose right, and whether the fetch gets on.
+    void ask_lease(Instant now, LookupId id, const Digest& subject, const Terms& terms, Outbox& out,
+                   Wait wait = Wait::briefly);
     /// This node's part of what all who use `subject` share, such as the rate of a registry: for share_lifetime from
     /// now on, and to be asked for again well within it. Ends like ask_lease(), and is given back like a lease. 0: the
     /// others have yet to hear that they are one more. Without any owner it is as small as if every member had one.
@@ -56,6 +57,8 @@ class Directory {
     /// `word`: what outside said, when others would ask the same; until it has lived nobody of that scope may fetch.
     void give_back_lease(Instant now, const Digest& subject, const Terms& terms, Word word, Outbox& out);
 
+    /// This node has stood still until now: that holders of leases have not asked says nothing of them.
+    void on_pause(Instant now);
     /// Early or twice is harmless.
     void on_deadline(Instant now, Outbox& out);
     [[nodiscard]] Instant next_deadline() const;

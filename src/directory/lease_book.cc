@@ -32,7 +32,10 @@ const LeaseBook::Lease* LeaseBook::live(Instant now, const Shelf& shelf, const D
 
 bool LeaseBook::hangs(Instant now, const Lease& lease, const Terms& terms) const {
     const bool accused = terms.stalled && !terms.holds && terms.fence == lease.terms.fence;
-    return accused && lease.terms.holds && now >= lease.asked + options_.renewal_overdue;
+    const bool has_ended = lease.renewed && !lease.terms.holds;
+    // Without a fence it may ask an owner of higher rank first, and patiently.
+    const Duration on_its_way = time_in_line_ + (lease.fenced ? Duration{} : options_.confirm_timeout);
+    return accused && !has_ended && now >= std::max(lease.asked, woke_) + on_its_way + options_.renewal_overdue;
 }
 
 bool LeaseBook::yields(const Lease& lease, const Terms& terms) {
@@ -88,13 +91,14 @@ LeaseBook::Verdict LeaseBook::grant(Instant now, Shelf& shelf, const NodeId& ask
     const auto at = shelf.find(subject);
     const Lease before = at == shelf.end() ? Lease{} : at->second;
     const bool its_own = before.holder == asker && (terms.holds || before.until > now);
+    const bool fenced = terms.holds && terms.fence > 0;
     const bool from_another_owner = terms.holds && terms.fence >= before.terms.fence;
     terms.fence = std::max(terms.fence, before.terms.fence);
     if ((!its_own && !from_another_owner) || terms.fence == 0) terms.fence = next_fence(terms.fence);
     // Without progress it runs out, and is the stalled one's only until somebody else asks.
     const Instant until = its_own && terms.stalled ? before.until : now + lifetime(terms);
     if (at != shelf.end() || has_room_for_lease(now)) {
-        shelf[subject] = {asker, until, terms, its_own || terms.holds, now, its_own && before.succeeds};
+        shelf[subject] = {asker, until, terms, its_own || terms.holds, now, its_own && before.succeeds, fenced};
     }
     return {asker, terms.fence};
 }

@@ -33,6 +33,8 @@ class LeaseBook {
     void on_gone(const NodeId& node);
     /// Its leases are free soon, unless it asks again.
     void on_unreachable(Instant now, const NodeId& node);
+    /// This node has stood still: renewals may be waiting unread.
+    void on_pause(Instant now) { woke_ = now; }
     /// Subjects with a lease or a word; those that are over count until room is needed.
     [[nodiscard]] std::size_t size() const { return in_order_.size() + ranges_.size() + words_.size(); }
     /// See base/owners.h.
@@ -46,6 +48,7 @@ class LeaseBook {
         bool renewed = false;   // the holder asks again and again
         Instant asked{};        // last
         bool succeeds = false;  // it was yielded to this holder, or won by it, from one that is ahead
+        bool fenced = false;    // the holder knew its fence when it asked last
     };
     struct Said {
         wire::Told told = wire::Told::nothing;
@@ -70,6 +73,7 @@ class LeaseBook {
 
     const Options& options_;
     Duration time_in_line_{};
+    Instant woke_{};
     Shelf in_order_;
     Shelf ranges_;
     std::map<WordKey, Said> words_;

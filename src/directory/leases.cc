@@ -21,9 +21,10 @@ std::vector<NodeId> Leases::stand_ins(const Digest& subject) const {
     return nodes;
 }
 
-void Leases::ask(Instant now, LookupId id, wire::LeaseAsk ask, Outbox& out) {
+void Leases::ask(Instant now, LookupId id, wire::LeaseAsk ask, Wait wait, Outbox& out) {
     ask.request = mesh_.new_request();
     Question question{id, ask, mesh_.table.of(shard_of(ask.subject)), {}, Instant::never()};
+    question.wait = wait;
     question.in_line_until = now + mesh_.table.time_in_line();
     std::erase_if(question.to_ask,
                   [&](const NodeId& owner) { return owner != mesh_.self && !mesh_.table.reachable(owner); });
@@ -49,10 +50,9 @@ bool Leases::ask_next(Instant now, Question& question, Outbox& out) {
     question.asked.push_back(question.to_ask.front());
     question.pending.push_back(question.to_ask.front());
     question.to_ask.erase(question.to_ask.begin());
-    // It loses nothing by waiting, and the first owner alone knows whether another one fetches, too.
-    const bool confirms = question.ask.terms.holds && question.ask.terms.fence == 0 && question.asked.size() == 1;
-    const Duration usual = mesh_.table.in_a_crowd(mesh_.options.owner_timeout);
-    question.next_at = now + (confirms ? std::max(usual, mesh_.options.confirm_timeout) : usual);
+    const bool confirms = question.wait == Wait::patiently && question.asked.size() == 1;
+    const Duration more = confirms ? mesh_.options.confirm_timeout - mesh_.options.owner_timeout : Duration{};
+    question.next_at = now + mesh_.table.in_a_crowd(mesh_.options.owner_timeout) + more;
     out.emplace_back(Send{question.asked.back(), question.ask});
     return false;
 }

@@ -18,7 +18,7 @@ class Leases {
 
     /// Ends in exactly one LeaseSaid. Where no owner answers, two members that are next in rank stand in; without
     /// those the asker may: waiting would help nobody. The request of `ask` is chosen here.
-    void ask(Instant now, LookupId id, wire::LeaseAsk ask, Outbox& out);
+    void ask(Instant now, LookupId id, wire::LeaseAsk ask, Wait wait, Outbox& out);
     /// The fetch has ended. With a `word` nobody of that scope fetches it again before that has lived.
     void give_back(Instant now, const Digest& subject, const Terms& terms, Word word, Outbox& out);
 
@@ -27,6 +27,7 @@ class Leases {
     /// Its leases are free.
     void on_gone(const NodeId& node);
     void on_unreachable(Instant now, const NodeId& node, Outbox& out);
+    void on_pause(Instant now) { book_.on_pause(now); }
     void on_deadline(Instant now, Outbox& out);
     [[nodiscard]] Instant next_deadline() const;
     [[nodiscard]] std::size_t given() const { return book_.size(); }
@@ -42,6 +43,7 @@ class Leases {
         std::vector<NodeId> pending{};  // of those asked: the link to them has not failed
         Instant in_line_until{};        // at one of these, perhaps
         bool owners_failed = false;
+        Wait wait = Wait::briefly;
     };
 
     /// Reachable, highest in rank first. Takes time by the number of members.

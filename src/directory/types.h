@@ -36,7 +36,7 @@ struct Holder {
 struct Options {
     Duration batch_delay = 100ms;         // at most this long before an owner is told; homes at once
     Duration owner_timeout = 200ms;       // then the next owner is asked; longer with over 500 members
-    Duration confirm_timeout = 1s;        // the same for who fetches already, by a deputy's grant
+    Duration confirm_timeout = 1s;        // the same for who loses nothing by waiting
     Duration retry_delay = 1s;            // of announcements, comparisons and copies
     Duration summary_interval = 600s;     // comparisons with unchanged owners; jittered by half
     Duration asker_lifetime = 60s;        // of an asker that registered itself by a look-up only
@@ -91,6 +91,9 @@ struct Word {
     wire::Told told = wire::Told::nothing;
     Duration lives{};  // from now on; an hour at most
 };
+
+/// How long a question for a lease waits for the first owner before it goes to a deputy.
+enum class Wait : bool { briefly, patiently };  // owner_timeout, confirm_timeout
 
 /// The answer to ask_lease(): this node fetches it from outside the mesh, or `fetcher` does, or nobody has to. And that
 /// to ask_share(): `share` is this node's, in millionths.

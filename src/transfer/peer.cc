@@ -52,7 +52,7 @@ void Peer::on_request_ended() {
 }
 
 void Peer::on_byte(Instant now) {
-    quiet_since_ = now;
+    quiet_since_ = heard_ = now;
     end_probation();
     moved_ = false;
 }

@@ -51,6 +51,10 @@ class Peer {
     /// Of the last 16 chunks; zero before the first.
     [[nodiscard]] Duration p90() const;
 
+    /// Any message; on_byte() counts, too.
+    void on_message(Instant now) { heard_ = now; }
+    [[nodiscard]] Instant heard() const { return heard_; }
+
     // Requests that are on the wire, stale ones included.
     void on_request(Instant now);
     void on_request_ended();
@@ -158,6 +162,7 @@ class Peer {
     Instant quarantine_until_{};
     std::size_t outstanding_ = 0;
     Instant quiet_since_{};
+    Instant heard_{};
     Duration service_{};
     VainRequests vain_;
     bool probation_ = false;

@@ -194,8 +194,10 @@ void Transfer::on_message(Instant now, NodeId from, const wire::TransferMessage&
     const std::size_t begin = out.size();
     if (from == impl_->context.self) return;
     const Digest* touched = impl_->dispatch(now, from, message, out);
+    Download* download = touched == nullptr ? nullptr : impl_->find(*touched);
+    if (download != nullptr || impl_->context.peers.contains(from)) impl_->context.peer(from).on_message(now);
     if (touched == nullptr) return;
-    if (Download* download = impl_->find(*touched)) impl_->settle(now, *download, out);
+    if (download != nullptr) impl_->settle(now, *download, out);
     impl_->keep_chains(out, begin);
 }
 
@@ -389,6 +391,19 @@ Instant Transfer::jam_excuses_until(Instant since) const { return impl_->context
 bool Transfer::overdue(Instant now, const NodeId& node) const {
     const Peer* peer = impl_->context.find_peer(node);
     return peer != nullptr && peer->overdue(now);
+}
+
+std::optional<Instant> Transfer::last_heard(const Digest& digest, const NodeId& node) const {
+    const Download* download = impl_->find(digest);
+    const Neighbour* neighbour = download == nullptr ? nullptr : download->swarm().find(node);
+    if (neighbour == nullptr || neighbour->complete) return std::nullopt;
+    const Peer* peer = impl_->context.find_peer(node);
+    return std::max(neighbour->since, peer == nullptr ? Instant{} : peer->heard());
+}
+
+bool Transfer::is_quiet(Instant now, const Digest& digest, const NodeId& node) const {
+    const auto heard = last_heard(digest, node);
+    return heard && now >= *heard + impl_->context.drop_after(node);
 }
 
 bool Transfer::stays_silent(Instant now, const NodeId& node) const {

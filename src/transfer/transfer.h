@@ -220,6 +220,11 @@ class Transfer {
     [[nodiscard]] bool convicted(Instant now, const NodeId& node) const;
     /// In the last minute it has left a request unanswered for as long as a silent link is kept.
     [[nodiscard]] bool overdue(Instant now, const NodeId& node) const;
+    /// Of a neighbour in that download that lacks chunks, or has not answered yet: its last message or byte, about
+    /// whatever blob; at the earliest when it became one.
+    [[nodiscard]] std::optional<Instant> last_heard(const Digest& digest, const NodeId& node) const;
+    /// That is as long ago as a silent link is kept. It may owe no answer, and just have nothing to say.
+    [[nodiscard]] bool is_quiet(Instant now, const Digest& digest, const NodeId& node) const;
     /// Operators are told that it is silent, and it has given no chunk since.
     [[nodiscard]] bool stays_silent(Instant now, const NodeId& node) const;
     [[nodiscard]] UploadCounts uploads() const;

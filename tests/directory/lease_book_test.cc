@@ -150,6 +150,28 @@ TEST_CASE("a fetcher that hangs loses its lease when two say so: its owner, and 
     }
 }
 
+TEST_CASE("a renewal is overdue only when it cannot be on its way any more") {
+    Owner owner;
+    const Terms accuses{.fence = owner.ask(1).fence, .stalled = true};
+    Duration due = 2500ms;
+    SUBCASE("the first one: its holder may not know its fence") {}
+    SUBCASE("without a fence it goes to a higher owner first, for a second") { (void)owner.ask(1, {.holds = true}); }
+    SUBCASE("with one") {
+        (void)owner.ask(1, {.fence = accuses.fence, .holds = true});
+        SUBCASE("among few") { due = 1500ms; }
+        SUBCASE("among thousands it stands in line") { owner.book.set_time_in_line(1s); }
+        SUBCASE("this owner has stood still") {
+            owner.pass(5s);
+            owner.book.on_pause(owner.now);
+            due = 1500ms;
+        }
+    }
+    owner.pass(due - 1ms);
+    CHECK_FALSE(owner.grants(2, accuses));
+    owner.pass(1ms);
+    CHECK(owner.grants(2, accuses));
+}
+
 TEST_CASE("a fetcher whose chunks get to nobody loses its lease when two say so: itself, and one that wants them") {
     // The others chose a second fetcher, and the two shared the registry's link.
     Owner owner;

@@ -145,15 +145,16 @@ TEST_CASE("who fetches by a deputy's grant waits longer for the owner, who may k
     std::uint64_t asker = 0;
     while (std::ranges::count(owners, node_id(asker)) != 0) ++asker;
     net.silent.insert(owners[0]);
-    const auto waits = [&](const Terms& terms) {
+    const auto waits = [&](const Terms& terms, Wait wait = Wait::briefly) {
         const auto begin = net.now;
-        CHECK(net.ask_lease(asker, blob(1), terms).by_deputy);
+        CHECK(net.ask_lease(asker, blob(1), terms, wait).by_deputy);
         return millis_of(net.now - begin);
     };
     const auto confirming = waits({.holds = true});
     CHECK(confirming >= 1000);
     CHECK(confirming + 300 < millis_of(Options{}.renewal_overdue));  // or the deputy would take it for one that hangs
     CHECK(waits({.fence = 1, .holds = true}) <= 220);
+    CHECK(waits({}, Wait::patiently) >= 1000);  // and so does who says that it can
 }
 
 TEST_CASE("what outside said to one is an answer for all, for as long as it was told") {

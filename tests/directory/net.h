@@ -65,9 +65,10 @@ class Net : public fastreg::test::VirtualNet<Directory, Answers, Action> {
     }
 
     /// Asks whether node `n` may fetch it, and runs until there is an answer.
-    LeaseSaid ask_lease(std::uint64_t n, const Digest& subject, const Terms& terms = {}) {
+    LeaseSaid ask_lease(std::uint64_t n, const Digest& subject, const Terms& terms = {}, Wait wait = Wait::briefly) {
         at(n).leases.clear();
-        act(node_id(n), [&](Node& node, Outbox& out) { node.core->ask_lease(now, ++lookup_, subject, terms, out); });
+        act(node_id(n),
+            [&](Node& node, Outbox& out) { node.core->ask_lease(now, ++lookup_, subject, terms, out, wait); });
         const auto end = now + 2s;
         while (at(n).leases.empty() && now < end) step(end);
         REQUIRE(at(n).leases.size() == 1);

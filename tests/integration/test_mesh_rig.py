@@ -265,6 +265,13 @@ def test_another_node_goes_on_at_the_registry_when_the_fetcher_is_killed_stopped
         check(fault == "fetcher" or stall > 500, f"the rig sees a stall where there is one: {said}")
 
 
+def test_a_fetcher_that_hangs_behind_a_slow_registry_is_not_waited_for_until_gossip_calls_it_dead():
+    # All have what it has, so it owes nobody an answer. They stood for 5.4 to 7.7 s, and now do for 2.1.
+    said = survived("fetcher-stop", "--nodes", "4", "--rate", "40", "--source-rate", "4", "--size", "1.5",
+                    "--registry", "--at", "0.5")
+    check(int(re.search(r"longest stall (\d+) ms", said)[1]) < 4000, said)
+
+
 def test_another_node_goes_on_at_the_registry_when_the_disk_of_the_fetcher_fills_up():
     said = survived("fetcher-full", "--nodes", "4", "--rate", "30", "--size", "12", "--registry", "--at", "0.4")
     check(int(re.search(r"(\d+) GET", said)[1]) >= 2, f"a successor has asked: {said}")

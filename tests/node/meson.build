@@ -30,6 +30,7 @@ test('node', executable(
   'downloads/first_hand_queue_test.cc', 'downloads/passing_test.cc', 'downloads/readers_test.cc',
   'downloads/intake_test.cc', 'downloads/revoke_test.cc', 'downloads/slow_fetcher_test.cc',
   'downloads/slow_members_test.cc', 'downloads/trials_test.cc', 'downloads/uptake_test.cc',
+  'downloads/first_owner_test.cc',
   'front/member_proof_test.cc', 'front/upload_proxy_test.cc',
   'gc/gc_test.cc',
   'homes/handoff_test.cc', 'homes/homes_test.cc',

@@ -70,8 +70,14 @@ void Core::leave() {
     drain();
 }
 
+/// Gossip has something due every second.
+void Core::note_pause(Instant now) {
+    if (parts_.gossip.next_deadline() <= now - 500ms) parts_.directory.on_pause(now);
+}
+
 void Core::on_deadline() {
     const Instant now = parts_.now();
+    note_pause(now);
     // Before the transfer core: that leaves a limit to a fetch whose turn it is, and would have to wake again.
     FirstHand& outside = downloads_.first_hand();
     if (outside.next_deadline() <= now) outside.on_deadline(now);

@@ -160,6 +160,7 @@ class Core final : private transfer::LocalBlobs {
 
   private:
     void arm();
+    void note_pause(Instant now);
 
     // core/members.cc
     [[nodiscard]] static gossip::Self self_of(const store::Store& store, const CoreOptions& options);

@@ -46,6 +46,7 @@ void Core::on_frame(NodeId from, wire::Purpose purpose, const wire::Frame& frame
     } else if (in_family(frame.type, FrameType::directory_first, FrameType::directory_last)) {
         const auto message = wire::decode_directory(frame);
         if (!message) return reject(message.error());
+        note_pause(now);
         parts_.directory.on_message(now, from, *message, parts_.directory_out);
     } else if (in_family(frame.type, FrameType::repo_first, FrameType::repo_last)) {
         const auto message = wire::decode_repo(frame);

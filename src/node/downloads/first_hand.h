@@ -147,6 +147,12 @@ class FirstHand {
     [[nodiscard]] bool still_follows(const Digest& digest, const Pull& pull);
     /// It has asked only to see whether the lease is free: it neither has it, nor knows of a fetcher that has failed.
     [[nodiscard]] bool is_in_no_hurry(const Pull& pull);
+    /// Nothing has come from the node that it follows for 2 s: that hangs, unless it still renews its lease.
+    [[nodiscard]] bool follows_quiet(const Digest& digest, const Pull& pull) const;
+    /// Of that node, if it is a neighbour and still fetches.
+    [[nodiscard]] std::optional<Instant> fetcher_heard(const Digest& digest, const Pull& pull) const;
+    /// Within a second, and whole seconds after that: so the directory is asked just when it has become quiet.
+    [[nodiscard]] Instant next_look_at_fetcher(const Digest& digest, const Pull& pull) const;
     /// That node is ahead and has left requests unanswered, and for a while no chunk has come, of a sibling either.
     [[nodiscard]] bool follows_mute(const Digest& digest, const Pull& pull);
     /// It is a neighbour, and says that it has more chunks than this node.

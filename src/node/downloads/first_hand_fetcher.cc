@@ -31,6 +31,20 @@ bool FirstHand::is_in_no_hurry(const Pull& pull) {
     return !asked.holds && !succeeds && outage_of(pull.fetcher) == nullptr;
 }
 
+std::optional<Instant> FirstHand::fetcher_heard(const Digest& digest, const Pull& pull) const {
+    if (pull.terms.holds || pull.queued || pull.beside) return std::nullopt;
+    return parts_.transfer.last_heard(digest, pull.fetcher);
+}
+
+bool FirstHand::follows_quiet(const Digest& digest, const Pull& pull) const {
+    return fetcher_heard(digest, pull) && parts_.transfer.is_quiet(parts_.now(), digest, pull.fetcher);
+}
+
+Instant FirstHand::next_look_at_fetcher(const Digest& digest, const Pull& pull) const {
+    const Instant now = parts_.now();
+    return now + (kWaitForOther - (now - fetcher_heard(digest, pull).value_or(now)) % kWaitForOther);
+}
+
 bool FirstHand::follows_mute(const Digest& digest, const Pull& pull) {
     const Instant now = parts_.now();
     if (pull.terms.holds || pull.owed > now - kOwedFor || !parts_.transfer.overdue(now, pull.fetcher)) return false;

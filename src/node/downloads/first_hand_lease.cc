@@ -47,7 +47,11 @@ void FirstHand::ask_lease(const Digest& digest, Pull& pull) {
     pull.terms.stalled = pull.terms.holds ? !got_on : accuses;
     pull.terms.unserved = !pull.terms.holds && pull.would_fetch_for_all() && (mute || unreachable(pull.fetcher));
     pull.terms.yields_at = pull.terms.holds ? pull.yields_at() : std::nullopt;
-    parts_.directory.ask_lease(parts_.now(), id, pull.lease, pull.terms, parts_.directory_out);
+    const bool waits = pull.first_owner.on_question(!is_in_no_hurry(pull));
+    pull.accused = pull.terms.stalled;
+    pull.terms.stalled |= follows_quiet(digest, pull);  // no reason to hurry: its registry may be what is quiet
+    parts_.directory.ask_lease(parts_.now(), id, pull.lease, pull.terms, parts_.directory_out,
+                               waits ? directory::Wait::patiently : directory::Wait::briefly);
 }
 
 void FirstHand::on_lease(const directory::LeaseSaid& said) {
@@ -67,8 +71,9 @@ void FirstHand::on_lease(const directory::LeaseSaid& said) {
         pull.wake = pull.others_first_until;
         return;
     }
+    pull.first_owner.on_answer(said.by_deputy);
+    const bool both_hang = pull.first_owner.hangs() && follows_quiet(digest, pull);
     pull.queued = false;
-    const bool late_once = std::exchange(pull.owner_in_time, !said.by_deputy) && said.by_deputy;
     const ChunkIndex here = pull.partial ? pull.partial->map().set_count() : 0;
     const bool got_on = here > std::exchange(pull.seen, here);
     if (got_on || (pull.passes && events_.waits_for_readers(digest))) pull.has_moved();
@@ -81,10 +86,10 @@ void FirstHand::on_lease(const directory::LeaseSaid& said) {
     if (pull.beside && follows && got_on) return over(digest, false);
     if (!said.granted) return follow(digest, pull, said);
     // A deputy has not heard of the holder; and the lease of one that has it all runs out while it shares it out.
-    const bool doubtful = said.by_deputy || whole_at_neighbour(digest);
-    if ((doubtful && still_follows(digest, pull)) || (late_once && is_in_no_hurry(pull))) {
+    const bool doubtful = (said.by_deputy && !both_hang) || whole_at_neighbour(digest);
+    if (doubtful && still_follows(digest, pull)) {
         pull.give_back_lease();
-        pull.wake = parts_.now() + kWaitForOther;
+        pull.wake = next_look_at_fetcher(digest, pull);
         return;
     }
     // What a deputy grants anew succeeds nobody: the owner itself may know of a holder.
@@ -175,7 +180,7 @@ void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseS
     const bool in_vain = now >= std::max(pull.moved, pull.queued_until) + trust;
     const bool lies = parts_.transfer.convicted(now, said.fetcher);
     // It was accused and keeps its lease: so it does not hang, and yet gives nothing.
-    const bool mute = pull.terms.stalled && said.fetcher == pull.fetcher && !limited && follows_mute(digest, pull);
+    const bool mute = pull.accused && said.fetcher == pull.fetcher && !limited && follows_mute(digest, pull);
     // A successor breaks its links to the node that it finds mute.
     const bool gone = unreachable(said.fetcher) && !pull.lets_catch_up();
     if (((lies || mute) && pull.apart < kApartMost) || (pull.apart == 0 && (in_vain || done || gone))) {
@@ -188,9 +193,9 @@ void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseS
     pull.granted = false;
     if (std::exchange(pull.fetcher, said.fetcher) != said.fetcher) {
         pull.owed = Instant::never();
-        pull.is_quicker = false;
+        pull.is_quicker = pull.accuses = false;
     }
-    pull.wake = now + kWaitForOther;
+    pull.wake = pull.accuses ? now : next_look_at_fetcher(digest, pull);  // it fell silent while this question was out
     parts_.transfer.on_upstream_bytes(now, digest);  // no longer than `trust`
     parts_.transfer.on_holder(now, digest, {said.fetcher, false}, parts_.transfer_out);
 }

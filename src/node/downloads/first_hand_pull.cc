@@ -184,7 +184,7 @@ void FirstHand::Pull::go_apart() {
     lease = digest_of(HashAlg::sha256, as_bytes(lease.str() + " apart"));
     ++apart;
     terms = {.scope = terms.scope};
-    owner_in_time = false;
+    first_owner = {};
     moved = parts_.now();
 }
 

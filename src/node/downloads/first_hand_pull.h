@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "node/downloads/first_hand.h"
+#include "node/downloads/first_owner.h"
 #include "node/downloads/uptake.h"
 
 namespace fastreg::node {
@@ -77,11 +78,12 @@ class FirstHand::Pull final : public OutsideFetch {
     Instant queued_until{};
     /// When `fetcher` was first seen to be ahead, since `moved`.
     Instant owed = Instant::never();
-    /// The last word on `lease` was no deputy's.
-    bool owner_in_time = false;
+    FirstOwner first_owner;  // of `lease`
     /// `fetcher` was silent, and the directory has yet to hear it.
     bool accuses = false;
-    /// Or slow.
+    /// The last question has told it that, and not just that nothing comes.
+    bool accused = false;
+    /// `fetcher` is slow.
     bool is_quicker = false;
     /// It asks for the lease of a slow fetcher, or has it, and has had no chunk of the registry since. That one takes
     /// a higher `first` for the sign to stop, so the chunks that it still gives must not raise it.

@@ -68,10 +68,11 @@ void FirstHand::on_deadline(Instant now) {
         pull.stop_if_caught_up();
         const ChunkIndex here = pull.partial ? pull.partial->map().set_count() : 0;
         const bool follows = !pull.granted && !pull.accuses && !pull.is_quicker && !pull.was_refused_beside();
-        if (follows && here > pull.seen) {  // it comes from the one that fetches
+        const bool was_heard = now < fetcher_heard(digest, pull).value_or(now) + kWaitForOther;
+        if (follows && was_heard && here > pull.seen) {  // it comes from the one that fetches
             pull.seen = here;
             pull.has_moved();
-            pull.wake = now + kWaitForOther;
+            pull.wake = next_look_at_fetcher(digest, pull);
             continue;
         }
         ask_lease(digest, pull);

@@ -116,43 +116,63 @@ TEST_CASE_FIXTURE(LeaseStory, "who follows a fetcher does not take its place at 
         REQUIRE(step < 100);
         pass(50ms);
     }
-    pass(3s);
+    const auto fetcher_lives = [&](Duration time) {
+        for (; time > 0ms; time -= 500ms) {
+            core.on_transfer(peer(8), wire::Map{cold, blob.size(), false, false, true, no_chunks(), {}});
+            pass(500ms);
+        }
+    };
+    fetcher_lives(3s);
     CHECK(origin.offsets.empty());
     SUBCASE("nothing comes") {}
     SUBCASE("nor while other layers of the image come") {
         siblings.give_chunk(0);
-        pass(3s);
+        fetcher_lives(3s);
         CHECK(origin.offsets.empty());
     }
-    pass(4s);
+    fetcher_lives(4s);
     CHECK(origin.offsets.size() == 1);
 }
 
-TEST_CASE_FIXTURE(LeaseStory, "who has waited long does not fetch because its owner is late for once") {
+TEST_CASE_FIXTURE(LeaseStory, "a fetcher that is the first owner of its lease, and hangs, is succeeded after 2 s") {
+    // It is the first to ask itself, so that is the usual case. All waited for 4 s, and for gossip beside other layers.
+    for (unsigned n = 1; n <= 8; ++n) meet(core, n);
+    const Digest cold = in_shard_of_others(core, digest);
+    const NodeId first_owner = core.directory().owners(cold).front();
+    bool hangs = false;
+    const auto owners_answer = [&](Duration time) {
+        owners_say(time, cold, [&](const NodeId& owner) -> std::optional<NodeId> {
+            if (owner != first_owner) return core.gossip().self().id;
+            return hangs ? std::nullopt : std::optional(first_owner);
+        });
+    };
+    want(cold, blob.size());
+    owners_answer(2300ms);
+    core.on_transfer(first_owner, wire::Map{cold, blob.size(), false, false, true, no_chunks(), {}});
+    hangs = true;
+    owners_answer(1900ms);
+    CHECK(origin.offsets.empty());
+    owners_answer(900ms);
+    CHECK(origin.offsets.size() == 1);
+}
+
+TEST_CASE_FIXTURE(LeaseStory, "who has waited long does not fetch because its owner is late") {
     // Nodes that wait ask each second for each layer: on busy processors one answer took 200 ms, and it came twice.
     for (unsigned n = 1; n <= 8; ++n) meet(core, n);
     const Digest cold = in_shard_of_others(core, digest);
     const NodeId first_owner = core.directory().owners(cold).front();
-    int is_late = 0;  // for so many questions
+    Duration late_by{};
     const auto owners_answer = [&](Duration time) {
-        for (const Instant end = core.now() + time; core.now() < end; pass(20ms)) {
-            for (unsigned n = 1; n <= 8; ++n) meet(core, n, ++epoch);
-            for (const auto& [to, frame] : std::exchange(net.sent, {})) {
-                const auto message = wire::decode_directory(frame);
-                const auto* ask = message ? std::get_if<wire::LeaseAsk>(&*message) : nullptr;
-                if (ask == nullptr || ask->done || (to == first_owner && is_late-- > 0)) continue;
-                const wire::LeaseReply reply{ask->request, cold, to == first_owner ? peer(9) : core.gossip().self().id};
-                core.on_frame(to, wire::Purpose::directory, wire::encode(reply));
-            }
-        }
+        const NodeId self = core.gossip().self().id;
+        owners_say(time, cold, [&](const NodeId& owner) { return owner == first_owner ? peer(9) : self; }, late_by);
     };
     want(cold, blob.size());
     owners_answer(6s);
     REQUIRE(origin.offsets.empty());
     std::size_t fetches = 0;
-    SUBCASE("once") { is_late = 1; }
-    SUBCASE("but twice in a row will do") { is_late = 2, fetches = 1; }
-    owners_answer(3s);
+    SUBCASE("however often") { late_by = 800ms; }
+    SUBCASE("but over a second will do") { late_by = 1200ms, fetches = 1; }
+    owners_answer(6s);
     CHECK(origin.offsets.size() == fetches);
 }
 
@@ -289,7 +309,7 @@ TEST_CASE_FIXTURE(LeaseStory, "who is not answered by a fetcher that renews its 
     other_asks(own, {.fence = 1, .holds = true});
     want(own, blob.size());
     pass(500ms);
-    wire::Map map{own, blob.size(), false, false, true, ChunkMap(ChunkGrid(blob.size()).count()), {}};
+    wire::Map map{own, blob.size(), false, false, true, no_chunks(), {}};
     SUBCASE("it has a chunk, and is asked for it") { map.chunks.set(0); }
     SUBCASE("it has nothing, and owes no answer") {}
     core.on_transfer(peer(9), wire::Interest{own, map.size, 1});
@@ -298,7 +318,49 @@ TEST_CASE_FIXTURE(LeaseStory, "who is not answered by a fetcher that renews its 
     pass(1900ms);
     CHECK(origin.offsets.empty());
     pass(200ms);
-    CHECK(origin.offsets.size() == map.chunks.set_count());
+    CHECK(origin.offsets.size() == 1);
+}
+
+TEST_CASE_FIXTURE(LeaseStory, "a fetcher that hangs before its first word is succeeded a second later") {
+    const Digest own = owned_here();
+    other_asks(own);
+    want(own, blob.size());
+    pass(2900ms);
+    CHECK(origin.offsets.empty());
+    pass(400ms);
+    CHECK(origin.offsets.size() == 1);
+}
+
+TEST_CASE_FIXTURE(LeaseStory, "an owner that has stood still takes no lease of a fetcher whose words are unread") {
+    const Digest own = owned_here();
+    other_asks(own, {.fence = 1, .holds = true});
+    want(own, blob.size());
+    pass(100ms);
+    core.on_transfer(peer(9), wire::Map{own, blob.size(), false, false, true, no_chunks(), {}});
+    net.time = net.time + 2500ms;
+    pass(100ms);
+    CHECK(origin.offsets.empty());
+}
+
+TEST_CASE_FIXTURE(LeaseStory, "a fetcher that has no chunk to tell of keeps its lease while one of two hears it") {
+    const Digest own = owned_here();
+    const wire::LeaseAsk renewal{.request = 1, .subject = own, .terms = {.fence = 1, .holds = true}};
+    other_asks(own, renewal.terms);
+    want(own, blob.size());
+    pass(100ms);
+    core.on_transfer(peer(9), wire::Map{own, blob.size(), false, false, true, no_chunks(), {}});
+    std::function<void()> sign_of_life;
+    SUBCASE("its owner") {
+        sign_of_life = [&] { core.on_frame(peer(9), wire::Purpose::directory, wire::encode(renewal)); };
+    }
+    SUBCASE("its follower, about another blob") {
+        sign_of_life = [&] { core.on_transfer(peer(9), wire::Done{Digest{}}); };
+    }
+    for (int second = 0; second < 3; ++second) {
+        sign_of_life();
+        pass(1s);
+    }
+    CHECK(origin.offsets.empty());
 }
 
 TEST_CASE_FIXTURE(LeaseStory, "fetchers that renew their leases and answer no request are not waited for") {

@@ -123,7 +123,8 @@ TEST_CASE_FIXTURE(Yielding, "a fetcher that another finds too slow goes on until
     CHECK_FALSE(ended);
 
     core.downloads().first_hand().take_over(own);  // its downlink may be quick all the same
-    pass(1500ms);
+    other_says({.fence = 2, .holds = true, .first = 2});
+    pass(1400ms);
     CHECK(origin.offsets.size() == 1);
 }
 

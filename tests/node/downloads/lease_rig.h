@@ -35,6 +35,26 @@ struct LeaseStory : Puller {
             disk.store->land(*landing, 0, store::make_block(ByteView(blob).first(kChunkSizeMin)), {}, [](auto) {});
         });
     }
+    [[nodiscard]] ChunkMap no_chunks() const { return ChunkMap(ChunkGrid(blob.size()).count()); }
+    /// For so long members 1 to 8 answer for `subject` with `holder_by(owner)`, if that is any; the first owner late.
+    void owners_say(Duration time, const Digest& subject, const auto& holder_by, Duration late_by = {}) {
+        const NodeId first_owner = core.directory().owners(subject).front();
+        for (const Instant end = core.now() + time; core.now() < end; pass(20ms)) {
+            for (unsigned n = 1; n <= 8; ++n) keep_alive(core, n);
+            for (const auto& [to, frame] : std::exchange(net.sent, {})) {
+                const auto message = wire::decode_directory(frame);
+                const auto* ask = message ? std::get_if<wire::LeaseAsk>(&*message) : nullptr;
+                const std::optional<NodeId> holder = holder_by(to);
+                if (ask == nullptr || ask->done || !holder) continue;
+                const Instant due = core.now() + (to == first_owner ? late_by : Duration{});
+                replies.emplace(due, std::pair(to, wire::LeaseReply{ask->request, subject, *holder}));
+            }
+            while (!replies.empty() && replies.begin()->first <= core.now()) {
+                const auto [from, reply] = replies.extract(replies.begin()).mapped();
+                core.on_frame(from, wire::Purpose::directory, wire::encode(reply));
+            }
+        }
+    }
     /// What the node asked other owners for in the next second.
     std::vector<directory::Terms> renewals(bool bytes_come) {
         net.sent.clear();
@@ -55,6 +75,7 @@ struct LeaseStory : Puller {
         return all;
     }
     BootEpoch epoch = 0;
+    std::multimap<Instant, std::pair<NodeId, wire::LeaseReply>> replies;  // of owners_say(), on their way
     const Bytes blob = pattern(3'000'000);
     const Digest digest = digest_of(HashAlg::sha256, blob);
 };
