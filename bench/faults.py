@@ -186,7 +186,8 @@ class Fault:
 
     def said_of_the_sound(self):
         """In `fastreg peers`, of nodes that the fault has spared. No reason to fail: busy processors do make them slow."""
-        sound = {node.status()["node_id"] for node in self.living()}
+        self.mesh.struck |= self.lost  # a name lasts for a minute, and so into the next round
+        sound = {node.status()["node_id"] for number, node in self.nodes.items() if number not in self.mesh.struck}
         witnesses = self.nodes.values() if self.lost_must_finish else self.living()
         rows = [peer for node in witnesses for peer in node.peers() if peer["node_id"] in sound]
         return [word for word in ("quarantined", "silent") if any(peer[word] for peer in rows)]

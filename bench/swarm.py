@@ -82,6 +82,7 @@ class Swarm:
         self.uplink = mbit  # of all hosts but the source
         self.io_threads = io_threads  # of each node, which would take all processors for its own
         self.hosts = []  # namespaces; the first is the source's
+        self.struck = set()  # numbers of those that a fault has befallen
 
     def __enter__(self):
         self.rig.__enter__()
@@ -297,7 +298,7 @@ class Swarm:
         """The source at `url` gets a manifest of these, and `nodes` are asked for it, as by clients before their layers."""
         digest = rig.push_manifest(self.rig, url, REPOSITORY, "image", [(blob.digest, blob.size) for blob in blobs], self.hosts[0])
         for node in nodes:
-            rig.run("curl", "-sSf", "-o", "/dev/null", f"{node.url}/v2/{REPOSITORY}/manifests/{digest}", ns=node.ns)
+            rig.run("curl", "-sS", "--fail-with-body", "-o", "/dev/stderr", f"{node.url}/v2/{REPOSITORY}/manifests/{digest}", ns=node.ns)
 
     def copy_to(self, nodes, blobs, uplink=None):
         """Each of these nodes has them when this returns, and from then on an `uplink` of so many Mbit/s."""
