@@ -298,7 +298,9 @@ class Swarm:
         """The source at `url` gets a manifest of these, and `nodes` are asked for it, as by clients before their layers."""
         digest = rig.push_manifest(self.rig, url, REPOSITORY, "image", [(blob.digest, blob.size) for blob in blobs], self.hosts[0])
         for node in nodes:
-            rig.run("curl", "-sS", "--fail-with-body", "-o", "/dev/stderr", f"{node.url}/v2/{REPOSITORY}/manifests/{digest}", ns=node.ns)
+            # One that was cut off in the last round leaves its registry alone for 5 s.
+            rig.run("curl", "-sS", "--fail-with-body", "--retry", "4", "-o", "/dev/stderr", f"{node.url}/v2/{REPOSITORY}/manifests/{digest}",
+                    ns=node.ns)
 
     def copy_to(self, nodes, blobs, uplink=None):
         """Each of these nodes has them when this returns, and from then on an `uplink` of so many Mbit/s."""
