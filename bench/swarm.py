@@ -140,15 +140,21 @@ class Swarm:
             rig.run("ip", "link", "set", port, "master", f"bridge{self.zone_of(number)}", "up", ns=bridge)
             rig.run("ip", "addr", "add", f"{self.address(number)}/24", "dev", "eth0", ns=host)
             rig.run("ip", "link", "set", "eth0", "up", ns=host)
+            # Else the bridge forgets a host that is cut off, and gives what is sent to it to all: they would seem to get chunks.
+            rig.run("bridge", "fdb", "replace", self._mac(host), "dev", port, "master", "static", ns=bridge)
             for ns, device in ((host, "eth0"), (bridge, port)):
                 self.shape(ns, device, self.mbit_of(number))
         self.bridge = bridge
         if len(self.hosts) ** 2 > arp_entries_max() // 2:
             self._fill_arp_tables()
 
+    @staticmethod
+    def _mac(host):
+        return rig.run("ip", "-br", "link", "show", "eth0", ns=host).split()[2]
+
     def _fill_arp_tables(self):
         """All namespaces share one ARP table, and a full one drops packets. Permanent entries do not count there."""
-        macs = [rig.run("ip", "-br", "link", "show", "eth0", ns=host).split()[2] for host in self.hosts]
+        macs = map(self._mac, self.hosts)
         lines = "".join(f"neigh replace {self.address(number)} lladdr {mac} dev eth0 nud permanent\n"
                         for number, mac in enumerate(macs))
         for host in self.hosts:
