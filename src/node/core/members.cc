@@ -192,7 +192,10 @@ void Core::act(gossip::Action& action) {
         log::warn("member.refuted", {{"accused_of", name_of(refuted->accused_of)},
                                      {"by", refuted->by.brief()},
                                      {"incarnation", refuted->incarnation}});
-        if (refuted->accused_of != MemberState::alive) parts_.transfer.on_suspected(parts_.now());
+        if (refuted->accused_of != MemberState::alive) {
+            parts_.transfer.on_suspected(parts_.now());
+            downloads_.first_hand().on_was_away();
+        }
     } else if (const auto* conflict = std::get_if<gossip::IdentityConflict>(&action)) {
         report_conflict(*conflict);
     } else if (const auto* spent = std::get_if<gossip::EpochSpent>(&action)) {
@@ -272,7 +275,9 @@ void Core::member_changed(const Member& member, bool replaced) {
     const Member* const known = parts_.owners.find(member.id);
     if (member.reachable() && (known == nullptr || known->boot_epoch < member.boot_epoch)) {
         parts_.net.close_older_boots(member.id, member.boot_epoch);
-        downloads_.first_hand().on_started_anew(member.id);
+        downloads_.first_hand().on_back(member.id);
+    } else if (known != nullptr && known->state != MemberState::alive && member.state == MemberState::alive) {
+        downloads_.first_hand().on_back(member.id);
     }
     // In a larger mesh all that it has written down would have to lose power within the same second.
     const bool is_news = known == nullptr && member.state != MemberState::left && parts_.owners.size() <= kPeersSaved;

@@ -168,6 +168,7 @@ void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseS
         // This node stood still, got nothing or gave nothing, and its successor fetches the rest.
         log::info("upstream.lease_lost", {{"digest", digest.brief()}, {"to", said.fetcher.brief()}});
         pull.lose_lease();
+        on_was_away();
     }
     pull.terms.holds = false;
     pull.terms.fence = std::max(pull.terms.fence, said.fence);

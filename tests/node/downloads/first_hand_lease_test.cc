@@ -504,17 +504,41 @@ TEST_CASE_FIXTURE(LeaseStory, "a blob that its registry does not have is not ask
     CHECK(origin.offsets.size() == 2);
 }
 
-TEST_CASE_FIXTURE(LeaseStory, "links that failed before a node took the lease count only if it has not started anew") {
-    // A node that had just started again was taken for unreachable, and the registry sent the blob twice.
+TEST_CASE_FIXTURE(LeaseStory, "links that failed before a node took the lease count only if neither end was away") {
+    // A node that had just started again was taken for unreachable, and the registry sent the blob twice. So were all
+    // by one that had been cut off, and the next fan-out took 1.8 of its bound.
     other_asks(digest);
     for (int second = 0; second < 4; ++second) {
         core.on_data_link_down(peer(9));
         pass(1s);
     }
-    bool same_boot = false;
+    bool firewall = false;
     SUBCASE("it is back") { other_asks(digest); }
-    SUBCASE("it is behind a firewall") { same_boot = true; }
+    SUBCASE("it is back from a cut") {
+        wire::Claim suspicion{.subject = *core.gossip().find(peer(9)), .from = peer(2)};
+        suspicion.subject.state = MemberState::suspect;
+        core.on_frame(peer(2), wire::Purpose::gossip, wire::encode(wire::GossipMessage{wire::Updates{}, {suspicion}}));
+        keep_alive(core, 9, epoch);
+    }
+    SUBCASE("this one is back") { hear_suspicion(core); }
+    SUBCASE("it is behind a firewall") { firewall = true; }
     want(digest, blob.size());
     pass(2s);
-    CHECK(origin.offsets.size() == (same_boot ? 1 : 0));
+    CHECK(origin.offsets.size() == (firewall ? 1 : 0));
+}
+
+TEST_CASE_FIXTURE(LeaseStory, "a fetcher that is back from a cut does not take its successor for unreachable") {
+    // It fetched the rest beside that one.
+    const Digest own = owned_here();
+    want(own, blob.size());
+    for (int second = 0; second < 4; ++second) {
+        core.on_data_link_down(peer(9));
+        keep_alive(core, 9);
+        pass(1s);
+    }
+    const wire::LeaseAsk successor{.request = 1, .subject = own, .terms = {.fence = 5, .holds = true}};
+    core.on_frame(peer(9), wire::Purpose::directory, wire::encode(successor));
+    pass(1s);
+    CHECK(origin.receiver == nullptr);
+    CHECK(origin.offsets.size() == 1);
 }
