@@ -194,7 +194,7 @@ void Core::act(gossip::Action& action) {
                                      {"incarnation", refuted->incarnation}});
         if (refuted->accused_of != MemberState::alive) {
             parts_.transfer.on_suspected(parts_.now());
-            downloads_.first_hand().on_was_away();
+            downloads_.first_hand().on_self_back();
         }
     } else if (const auto* conflict = std::get_if<gossip::IdentityConflict>(&action)) {
         report_conflict(*conflict);
@@ -275,9 +275,9 @@ void Core::member_changed(const Member& member, bool replaced) {
     const Member* const known = parts_.owners.find(member.id);
     if (member.reachable() && (known == nullptr || known->boot_epoch < member.boot_epoch)) {
         parts_.net.close_older_boots(member.id, member.boot_epoch);
-        downloads_.first_hand().on_back(member.id);
+        downloads_.first_hand().on_member_back(member.id);
     } else if (known != nullptr && known->state != MemberState::alive && member.state == MemberState::alive) {
-        downloads_.first_hand().on_back(member.id);
+        downloads_.first_hand().on_member_back(member.id);
     }
     // In a larger mesh all that it has written down would have to lose power within the same second.
     const bool is_news = known == nullptr && member.state != MemberState::left && parts_.owners.size() <= kPeersSaved;

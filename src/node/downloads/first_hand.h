@@ -118,9 +118,9 @@ class FirstHand {
     /// It says that it does not fetch the blob, has nothing of it, or wants it no more: its disk may be full.
     void on_gives_no_more(const Digest& digest, const NodeId& node);
     /// It has started anew, or refuted a suspicion: that its links failed while it was away says nothing any more.
-    void on_back(const NodeId& node) { outages_.erase(node); }
-    /// This node was, by the word of others: links that failed until now say nothing of their other ends.
-    void on_was_away() { was_away_ = parts_.now(); }
+    void on_member_back(const NodeId& node) { outages_.erase(node); }
+    /// This node was away, by the word of others: links that failed until now say nothing of their other ends.
+    void on_self_back() { self_back_ = parts_.now(); }
     /// It has answered no request for so long that its link is closed: it may hang, or be cut off.
     void on_silent(const NodeId& node);
     void on_deadline(Instant now);
@@ -198,7 +198,7 @@ class FirstHand {
     Recent<Digest, bool> wrong_{1024};           // their registry sent other bytes than members have
     Recent<std::uint64_t, Instant> came_by_repository_{1024};
     Recent<NodeId, Outage> outages_{1024};
-    Instant was_away_{};
+    Instant self_back_{};
     std::map<Digest, std::unique_ptr<Pull>> pulls_;
     std::map<ReaderId, std::unique_ptr<Passage>> passages_;
     /// Perhaps from inside their own calls; gone with the next deadline.

@@ -82,7 +82,7 @@ const FirstHand::Outage* FirstHand::outage_of(const NodeId& node) {
 
 bool FirstHand::unreachable(const NodeId& node) {
     const Outage* const outage = outage_of(node);
-    return outage != nullptr && outage->last >= std::max(outage->first, was_away_) + kUnreachable;
+    return outage != nullptr && outage->last >= std::max(outage->first, self_back_) + kUnreachable;
 }
 
 void FirstHand::on_link_down(const NodeId& node) {

@@ -48,7 +48,7 @@ void FirstHand::ask_lease(const Digest& digest, Pull& pull) {
     pull.terms.unserved = !pull.terms.holds && pull.would_fetch_for_all() && (mute || unreachable(pull.fetcher));
     pull.terms.yields_at = pull.terms.holds ? pull.yields_at() : std::nullopt;
     const bool waits = pull.first_owner.on_question(!is_in_no_hurry(pull));
-    pull.accused = pull.terms.stalled;
+    pull.told_of_silence = pull.terms.stalled;
     pull.terms.stalled |= follows_quiet(digest, pull);  // no reason to hurry: its registry may be what is quiet
     parts_.directory.ask_lease(parts_.now(), id, pull.lease, pull.terms, parts_.directory_out,
                                waits ? directory::Wait::patiently : directory::Wait::briefly);
@@ -168,7 +168,7 @@ void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseS
         // This node stood still, got nothing or gave nothing, and its successor fetches the rest.
         log::info("upstream.lease_lost", {{"digest", digest.brief()}, {"to", said.fetcher.brief()}});
         pull.lose_lease();
-        on_was_away();
+        on_self_back();
     }
     pull.terms.holds = false;
     pull.terms.fence = std::max(pull.terms.fence, said.fence);
@@ -181,7 +181,8 @@ void FirstHand::follow(const Digest& digest, Pull& pull, const directory::LeaseS
     const bool in_vain = now >= std::max(pull.moved, pull.queued_until) + trust;
     const bool lies = parts_.transfer.convicted(now, said.fetcher);
     // It was accused and keeps its lease: so it does not hang, and yet gives nothing.
-    const bool mute = pull.accused && said.fetcher == pull.fetcher && !limited && follows_mute(digest, pull);
+    const bool mute =
+        pull.told_of_silence && said.fetcher == pull.fetcher && !limited && follows_mute(digest, pull);
     // A successor breaks its links to the node that it finds mute.
     const bool gone = unreachable(said.fetcher) && !pull.lets_catch_up();
     if (((lies || mute) && pull.apart < kApartMost) || (pull.apart == 0 && (in_vain || done || gone))) {

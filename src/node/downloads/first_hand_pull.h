@@ -82,7 +82,7 @@ class FirstHand::Pull final : public OutsideFetch {
     /// `fetcher` was silent, and the directory has yet to hear it.
     bool accuses = false;
     /// The last question has told it that, and not just that nothing comes.
-    bool accused = false;
+    bool told_of_silence = false;
     /// `fetcher` is slow.
     bool is_quicker = false;
     /// It asks for the lease of a slow fetcher, or has it, and has had no chunk of the registry since. That one takes

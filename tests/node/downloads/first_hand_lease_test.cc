@@ -332,23 +332,14 @@ TEST_CASE_FIXTURE(LeaseStory, "a fetcher that hangs before its first word is suc
 }
 
 TEST_CASE_FIXTURE(LeaseStory, "an owner that has stood still takes no lease of a fetcher whose words are unread") {
-    const Digest own = owned_here();
-    other_asks(own, {.fence = 1, .holds = true});
-    want(own, blob.size());
-    pass(100ms);
-    core.on_transfer(peer(9), wire::Map{own, blob.size(), false, false, true, no_chunks(), {}});
+    (void)follow_other();
     net.time = net.time + 2500ms;
     pass(100ms);
     CHECK(origin.offsets.empty());
 }
 
 TEST_CASE_FIXTURE(LeaseStory, "a fetcher that has no chunk to tell of keeps its lease while one of two hears it") {
-    const Digest own = owned_here();
-    const wire::LeaseAsk renewal{.request = 1, .subject = own, .terms = {.fence = 1, .holds = true}};
-    other_asks(own, renewal.terms);
-    want(own, blob.size());
-    pass(100ms);
-    core.on_transfer(peer(9), wire::Map{own, blob.size(), false, false, true, no_chunks(), {}});
+    const wire::LeaseAsk renewal{.request = 1, .subject = follow_other(), .terms = {.fence = 1, .holds = true}};
     std::function<void()> sign_of_life;
     SUBCASE("its owner") {
         sign_of_life = [&] { core.on_frame(peer(9), wire::Purpose::directory, wire::encode(renewal)); };

@@ -36,6 +36,15 @@ struct LeaseStory : Puller {
         });
     }
     [[nodiscard]] ChunkMap no_chunks() const { return ChunkMap(ChunkGrid(blob.size()).count()); }
+    /// A blob whose lease the other one has renewed here. It is a neighbour, and has no chunk yet.
+    Digest follow_other() {
+        const Digest own = owned_here();
+        other_asks(own, {.fence = 1, .holds = true});
+        want(own, blob.size());
+        pass(100ms);
+        core.on_transfer(peer(9), wire::Map{own, blob.size(), false, false, true, no_chunks(), {}});
+        return own;
+    }
     /// For so long members 1 to 8 answer for `subject` with `holder_by(owner)`, if that is any; the first owner late.
     void owners_say(Duration time, const Digest& subject, const auto& holder_by, Duration late_by = {}) {
         const NodeId first_owner = core.directory().owners(subject).front();
