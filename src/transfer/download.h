@@ -434,6 +434,7 @@ class Download {
 
     std::vector<ChunkIndex> fresh_;  // verified, not yet announced
     Instant fresh_since_ = Instant::never();  // those, or links
+    Instant told_at_once_{};                  // of a chunk, the last time
     struct Suspect {
         ChunkIndex chunk = 0;       // that it sent, and that does not fit this chain
         bool by_own_links = false;  // nor the links that it gives itself: then it has lied, whichever chain is right

@@ -225,7 +225,13 @@ void Download::on_stored(Instant now, const NodeId& from, ChunkIndex chunk, Outb
             return one.first != from && !one.second.offering && one.second.has.has(chunk);
         };
         const bool only_copy = std::ranges::none_of(swarm_.all(), gives_it);
-        if (only_copy && !context_.offering.contains(digest_)) flush_haves(out);
+        // So does a fetcher that offers, unless chunks come quickly. The taker asks for the link; were it the only
+        // one to have it when the fetcher hangs, nobody would believe it (docs/decisions/0090).
+        const bool in_a_burst = context_.offering.contains(digest_) && now < told_at_once_ + Pacing::kBatchShort;
+        if (only_copy && !in_a_burst) {
+            told_at_once_ = now;
+            flush_haves(out);
+        }
         // A first source waits for it, and offers the next one.
         const Neighbour* source = swarm_.find(from);
         if (source != nullptr && source->offering) {

@@ -115,6 +115,27 @@ struct Fetcher : CoreRig {
 
 }  // namespace
 
+TEST_CASE("all know the link of a fetcher's chunk before one is offered it; those of a burst come together") {
+    // It hung within the 5 ms between the two. The taker alone had the link, and all stood until the takeover.
+    Fetcher rig;
+    rig.comes(0);
+    for (unsigned n = 1; n <= 3; ++n) {
+        rig.core.on_message(rig.now, node(n), wire::ChainRequest{rig.digest, rig.grid.blob_size(), 0}, rig.out);
+    }
+    const auto told = [&] {
+        return std::ranges::count_if(rig.sent<wire::Have>(), [](const auto& one) { return !one.second.links.empty(); });
+    };
+    rig.wait(20ms);
+    rig.comes(1);
+    CHECK(rig.sent<wire::Offer>().size() == 1);
+    CHECK(told() == 3);
+    rig.comes(2);
+    rig.comes(3);
+    CHECK(told() == 0);
+    rig.wait(10ms);
+    CHECK(told() == 3);
+}
+
 TEST_CASE("who gets a blob from a registry offers it while more comes, and is a source like any other when none does") {
     Fetcher rig;
     rig.comes(0);
