@@ -211,6 +211,7 @@ struct Config {
     std::uint64_t disk_threads = 0;   // 0: between 2 and 4, by cores
     std::uint64_t upload_limit = 0;   // bytes of blobs a second to other nodes; 0: none
     std::uint64_t download_limit = 0;  // from other nodes and registries
+    std::uint64_t readahead = std::uint64_t{32} << 20;  // bytes of an image's layers that nobody has asked for yet
     std::uint64_t recv_pool = std::uint64_t{48} << 20;  // bytes of landing blocks
 
     std::vector<AccessRule> access;  // of the file only, 1,000 at most

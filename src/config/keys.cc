@@ -105,6 +105,10 @@ const std::array kKeys{
         FR_AT(upload_limit)},
     Key{"download-limit", Type::rate, "RATE", "none", 1 * kMiB, kTiB, kReload,
         "The same for what comes to this node, from others and from mirrored registries.", FR_AT(download_limit)},
+    Key{"readahead", Type::size, "SIZE", "32MiB", 0, 1 * kGiB, kReload,
+        "While a client pulls an image that is not here, this node begins so much of the next layers before it is "
+        "asked for them. 0: none.",
+        FR_AT(readahead)},
     Key{"recv-pool", Type::size, "SIZE", "48MiB", 4 * kMiB, 64 * kGiB, kRestart,
         "Memory in which arriving chunks land; when it is full, nothing more is asked for.",
         FR_AT(recv_pool)},

@@ -26,7 +26,7 @@ node_service_lib = static_library(
   'mirror/shared_questions.cc',
   'preheat/image_pull.cc', 'preheat/preheat.cc', 'preheat/pull_orders.cc',
   'service/blobs.cc', 'service/deadlines.cc', 'service/given_manifests.cc', 'service/link_release.cc',
-  'service/lists.cc',
+  'service/lists.cc', 'service/readahead.cc', 'service/readahead_window.cc',
   'service/manifest_push.cc', 'service/manifests.cc', 'service/mirror.cc', 'service/reply.cc', 'service/service.cc',
   'service/tag_turns.cc', 'service/uploads.cc',
   include_directories: inc,

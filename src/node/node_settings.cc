@@ -74,6 +74,7 @@ ServiceOptions Node::service_options() const {
     service.own_names = parts_of(config_.own_names);
     service.push_timeout = config_.push_timeout;
     service.manifest_bytes = config_.limits.manifest_bytes;
+    service.readahead_bytes = config_.readahead;
     service.tags_page = static_cast<std::uint32_t>(config_.limits.tags_page);
     service.tags_page_max = static_cast<std::uint32_t>(config_.limits.tags_page_max);
     service.uploads.sessions = files_.uploads;

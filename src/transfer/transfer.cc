@@ -406,6 +406,8 @@ bool Transfer::is_quiet(Instant now, const Digest& digest, const NodeId& node) c
     return heard && now >= *heard + impl_->context.drop_after(node);
 }
 
+bool Transfer::offers(const Digest& digest) const { return impl_->context.offering.contains(digest); }
+
 bool Transfer::stays_silent(Instant now, const NodeId& node) const {
     const Peer* peer = impl_->context.find_peer(node);
     if (peer == nullptr || !peer->stays_silent(now)) return false;

@@ -227,6 +227,8 @@ class Transfer {
     [[nodiscard]] bool is_quiet(Instant now, const Digest& digest, const NodeId& node) const;
     /// Operators are told that it is silent, and it has given no chunk since.
     [[nodiscard]] bool stays_silent(Instant now, const NodeId& node) const;
+    /// This node is the first source of a crowd, and has not given each chunk of the blob once yet.
+    [[nodiscard]] bool offers(const Digest& digest) const;
     [[nodiscard]] UploadCounts uploads() const;
     /// Chunks of it are being sent, or asked for and waiting.
     [[nodiscard]] bool serving(const Digest& digest) const;

@@ -37,7 +37,7 @@ test('node', executable(
   'mirror/mirror_test.cc', 'mirror/shared_questions_test.cc', 'mirror/wide_fetch_test.cc',
   'preheat/preheat_test.cc',
   'service/deadlines_test.cc', 'service/given_manifests_test.cc', 'service/owners_away_test.cc',
-  'service/unheard_test.cc', 'service/uploads_test.cc',
+  'service/readahead_window_test.cc', 'service/unheard_test.cc', 'service/uploads_test.cc',
   'why/causes_test.cc', 'why/why_test.cc',
   dependencies: [node_dep, memory_fs_dep, doctest_dep],
 ), suite: 'unit', timeout: 180)

@@ -55,6 +55,7 @@ Meters::Meters(Metrics& m)
                        "Bodies sent through memory from peers, since there was no room to keep the blob")),
       passed_refused(m.counter("fastreg_passed_refused_total",
                                "Requests for such bodies refused since store.pass-memory was in use")),
+      read_ahead(m.counter("fastreg_readahead_layers_total", "Layers that were begun before a client asked for them")),
       chunks_hedged(m.counter("fastreg_chunk_hedged_total",
                               "Second copies of chunks asked for because the first was slow")),
       duplicate_bytes(m.counter("fastreg_chunk_duplicate_bytes_total",

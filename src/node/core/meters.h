@@ -48,6 +48,7 @@ struct Meters {
     Counter& disk_full;
     Counter& passed;          // streams of blobs that there was no room to keep
     Counter& passed_refused;  // for lack of memory
+    Counter& read_ahead;      // layers
     Counter& chunks_hedged;
     Counter& duplicate_bytes;
     SecondsCounter& stalls;

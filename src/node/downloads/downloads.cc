@@ -23,6 +23,7 @@ transfer::ChunkOutcome transfer_outcome(store::ChunkOutcome outcome) {
 namespace {
 
 constexpr std::size_t kGuessedMax = 64;  // members that are asked for a blob when no owner says who has it
+constexpr std::size_t kUnhurriedMax = 20;  // downloads; from 24 on those of a registry wait for their turn
 
 /// "1a2b3c4d:12,5e6f7a8b:3:rdma,upstream:1": who sent how many chunks, those that sent most first.
 std::string senders(const NodeId& self, std::vector<transfer::SourceShare> shares) {
@@ -134,6 +135,18 @@ bool Downloads::has(const Digest& digest, std::uint64_t begin, std::uint64_t end
     if (at == downloads_.end() || !at->second.partial || at->second.passing) return false;
     const auto& grid = at->second.partial->grid();
     return at->second.partial->map().first_missing(grid.index_at(begin)) > grid.index_at(end - 1);
+}
+
+std::optional<Downloads::Coming> Downloads::coming(const Digest& digest) const {
+    const auto at = downloads_.find(digest);
+    if (at == downloads_.end() || at->second.passing) return std::nullopt;
+    const auto& partial = at->second.partial;
+    return Coming{partial ? partial->map().set_count() * partial->grid().chunk_size() : 0, !at->second.streams.empty()};
+}
+
+bool Downloads::has_room_to_spare() const {
+    const std::size_t most = std::min(kUnhurriedMax, parts_.options.transfer_options.downloads_max / 2);
+    return active() < most && parts_.now() >= full_until_;
 }
 
 void Downloads::open_partial(const transfer::OpenPartial& action) {

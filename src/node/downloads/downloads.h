@@ -126,6 +126,14 @@ class Downloads {
     [[nodiscard]] std::size_t active() const { return downloads_.size(); }
     /// These bytes of a blob on its way are here already.
     [[nodiscard]] bool has(const Digest& digest, std::uint64_t begin, std::uint64_t end) const;
+    struct Coming {
+        std::uint64_t stored = 0;  // bytes; the last chunk counts in full
+        bool read = false;         // by a stream
+    };
+    /// Of a blob that is on its way and will be kept.
+    [[nodiscard]] std::optional<Coming> coming(const Digest& digest) const;
+    /// For one that nobody has asked for: it would keep no other waiting, and the store has not just refused one.
+    [[nodiscard]] bool has_room_to_spare() const;
     /// All its chunks are here and proven; its file is being given its name.
     [[nodiscard]] bool finishing(const Digest& digest) const {
         const auto at = downloads_.find(digest);

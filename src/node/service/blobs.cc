@@ -28,6 +28,28 @@ void Service::get_blob(r::GetBlob ask, OnAnswer answer) {
     read_for_blob(repository, row.or_of_one(), digest, repository, std::move(send));
 }
 
+OnAnswer Service::then_read_ahead(const r::GetBlob& ask, bool mirrored, OnAnswer answer) {
+    // containerd reads a layer by open ranges. Who asks for other ones reads files out of an image, and not all of it.
+    const bool whole = !ask.head && (ask.range.empty() || ask.range == "bytes=0-");
+    if (!whole || core_.store().find(ask.digest)) return answer;
+    return [this, repository = ask.name.repository, blob = ask.digest, mirrored,
+            answer = std::move(answer)](ServiceAnswer said) {
+        const bool is_given = std::holds_alternative<BlobAnswer>(said.what);
+        answer(std::move(said));
+        if (is_given) readahead_.on_read(repository, mirrored, blob);
+    };
+}
+
+void Service::look_up_ahead(const std::string& repository, bool mirrored, const Digest& blob, Readahead::OnSize then) {
+    if (!draining_.empty() || (mirrored && mirror_ == nullptr)) return then(std::nullopt);
+    r::GetBlob ask{{{}, repository, {}}, blob, false, {}, {}};
+    const OnAnswer answer = [then = std::move(then)](const ServiceAnswer& said) {
+        const auto* const given = std::get_if<BlobAnswer>(&said.what);
+        then(given != nullptr ? std::optional(given->size) : std::nullopt);
+    };
+    mirrored ? get_mirrored(std::move(ask), true, answer) : get_blob(std::move(ask), answer);
+}
+
 void Service::read_for_blob(const std::string& repository, const repo::Query& query, const Digest& blob,
                             const std::string& named_in, OnBlobRows then) {
     constexpr Core::Wait kWait = Core::Wait::behind_chunks;

@@ -1,5 +1,6 @@
 // The manifests that this node has lately given to clients, who ask for their layers next. Where no owner of the
-// repository answers, these say what belongs to it (docs/decisions/0088). Loop thread only.
+// repository answers, these say what belongs to it (docs/decisions/0088); and readahead.h goes by them. Loop thread
+// only.
 #pragma once
 
 #include <cstdint>
@@ -11,6 +12,7 @@
 #include "base/digest.h"
 #include "base/instant.h"
 #include "base/recent.h"
+#include "registry/manifest.h"
 
 namespace fastreg::node {
 
@@ -19,6 +21,7 @@ class GivenManifests {
     using Texts = Recent<Digest, std::shared_ptr<const std::string>>;
 
     static constexpr Duration kCountsFor = 30min;
+    static constexpr std::size_t kUsualBytes = 64U << 10U;  // of a manifest: some hundred layers
     static constexpr std::size_t kOfOneRepository = 8;  // the last ones: an index, its image, a signature, and others'
 
     /// `texts` outlives this. A manifest that is not among them names nothing.
@@ -34,6 +37,13 @@ class GivenManifests {
     /// In bytes, of a config or layer that one of them names; not of a foreign one, which a push does not prove.
     /// Parses them: not for the usual path.
     [[nodiscard]] std::optional<std::uint64_t> size_of(Instant now, const std::string& repository, const Digest& blob);
+    struct Naming {
+        Digest digest;
+        registry::Manifest says;
+    };
+    /// Those of at most `bytes_max` that name the blob in that sense, the last one first.
+    [[nodiscard]] std::vector<Naming> naming(Instant now, const std::string& repository, const Digest& blob,
+                                             std::size_t bytes_max);
 
   private:
     struct Given {

@@ -158,6 +158,7 @@ void Service::look_up(r::GetBlob ask, Sight sight, OnAnswer answer) {
     OnResolved get = [this, ask = std::move(ask), answer = std::move(answer)](Result<Resolved> name) mutable {
         if (!name) return say(answer, refusal(name.error(), r::ErrorCode::blob_unknown));
         ask.name = {{}, std::move(name->repository), {}};
+        answer = then_read_ahead(ask, name->mirrored, std::move(answer));
         if (!name->mirrored) return get_blob(std::move(ask), std::move(answer));
         if (mirror_ == nullptr) return say(answer, stopping());
         const Duration patience = mirror_->patience() + core_.time_in_line();

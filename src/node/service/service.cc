@@ -21,6 +21,7 @@ Service::Service(Core& core, ServiceOptions options)
 void Service::set_limits(const ServiceOptions& options) {
     options_ = options;
     uploads_.set_limits(options.uploads);
+    readahead_.set_bytes(options.readahead_bytes);
 }
 
 /// `answer`, counted until the last word of it was said: it may ask for the body first, and go on then.
@@ -160,8 +161,9 @@ void Service::handle(r::Route route, const Client& client, OnAnswer answer) {
                 delete_manifest(ask, asker, std::move(answer));
             } else if constexpr (std::is_same_v<T, r::GetBlob>) {
                 if (!ask.head && ask.range.empty()) core_.downloads().asked_whole(ask.digest, client.host);
-                mirror_ != nullptr ? look_up(std::move(ask), sight_of(client), std::move(answer))
-                                   : get_blob(std::move(ask), std::move(answer));
+                if (mirror_ != nullptr) return look_up(std::move(ask), sight_of(client), std::move(answer));
+                answer = then_read_ahead(ask, false, std::move(answer));
+                get_blob(std::move(ask), std::move(answer));
             } else if constexpr (std::is_same_v<T, r::DeleteBlob>) {
                 delete_blob(ask, asker, std::move(answer));
             } else if constexpr (std::is_same_v<T, r::StartUpload>) {

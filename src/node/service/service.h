@@ -20,6 +20,7 @@
 #include "node/service/deadlines.h"
 #include "node/service/given_manifests.h"
 #include "node/service/link_release.h"
+#include "node/service/readahead.h"
 #include "node/service/tag_turns.h"
 #include "registry/annotations.h"
 #include "registry/answers.h"
@@ -37,6 +38,7 @@ struct ServiceOptions {
     Duration push_timeout = 30s;
     std::uint64_t manifest_bytes = 4ULL << 20U;
     std::uint64_t referrers_bytes = 4ULL << 20U;  // of a page; clients read no longer index
+    std::uint64_t readahead_bytes = 32ULL << 20U;  // of an image; see readahead.h
     std::uint32_t tags_page = 100;
     std::uint32_t tags_page_max = 1000;
     registry::UploadLimits uploads;
@@ -167,6 +169,10 @@ class Service {
 
     // service/blobs.cc
     void get_blob(registry::GetBlob ask, OnAnswer answer);
+    /// `answer`, after which the layers behind this one may be begun. The name in `ask` is that of the rows.
+    [[nodiscard]] OnAnswer then_read_ahead(const registry::GetBlob& ask, bool mirrored, OnAnswer answer);
+    /// See Readahead::LookUp.
+    void look_up_ahead(const std::string& repository, bool mirrored, const Digest& blob, Readahead::OnSize then);
     /// `named`: the size of the blob by a manifest that was given out here; only with an error.
     using OnBlobRows =
         std::function<void(Result<std::vector<repo::Row>> rows, bool more, std::optional<std::uint64_t> named)>;
@@ -290,6 +296,7 @@ class Service {
 
     GivenManifests::Texts manifests_{8U << 20U};  // bytes
     GivenManifests given_{manifests_};
+    Readahead readahead_{core_, given_, std::bind_front(&Service::look_up_ahead, this), options_.readahead_bytes};
 };
 
 }  // namespace fastreg::node
