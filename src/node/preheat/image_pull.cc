@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/bytes.h"
+#include "node/service/readahead_window.h"
 #include "registry/manifest.h"
 
 namespace fastreg::node {
@@ -12,7 +13,7 @@ namespace fastreg::node {
 namespace r = registry;
 
 namespace {
-/// As many as clients pull at once; the swarm of each fills the link by itself.
+/// As many as clients pull at once; the swarm of each fills the link by itself, unless they are small.
 constexpr std::size_t kAtOnce = 4;
 /// A blob that cannot be had may only have lost those who had it: in a crowd that starts together this is common.
 constexpr int kTries = 5;
@@ -54,8 +55,9 @@ std::shared_ptr<ImagePull> ImagePull::start(Core& core, Service& service, r::Nam
 void ImagePull::go_on() {
     if (going_) return;
     going_ = true;
-    while (running() && open_ < kAtOnce) {
+    while (running() && (open_ < kAtOnce || !ReadaheadWindow::fills_links(open_, open_bytes_))) {
         if (!manifests_.empty()) {
+            if (open_ >= kAtOnce) break;
             const Digest digest = manifests_.back();
             manifests_.pop_back();
             ++open_;
@@ -64,6 +66,7 @@ void ImagePull::go_on() {
             const Part part = blobs_.back();
             blobs_.pop_back();
             ++open_;
+            open_bytes_ += part.size;
             ask_blob(part);
         } else {
             break;
@@ -174,6 +177,7 @@ std::uint64_t ImagePull::stored_of(const Part& part) const {
 
 void ImagePull::on_here(const Part& part) {
     --open_;
+    open_bytes_ -= part.size;
     on_their_way_.erase(part.digest);
     ++here_count_;
     here_bytes_ += part.size;

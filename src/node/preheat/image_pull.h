@@ -86,6 +86,7 @@ class ImagePull : public std::enable_shared_from_this<ImagePull> {
     };
     std::map<Digest, Arriving> on_their_way_;
     std::size_t open_ = 0;  // questions and fetches
+    std::uint64_t open_bytes_ = 0;  // of their blobs
     bool going_ = false;    // go_on() runs: answers may come inside of it
     wire::PullState state_ = wire::PullState::running;
     std::string why_;      // it failed, or a blob has to be tried again
