@@ -13,7 +13,7 @@ using namespace fastreg::node;
 
 namespace {
 
-constexpr std::uint64_t kMiB = 1U << 20U;
+constexpr std::uint64_t kMebi = 1U << 20U;
 using Places = std::vector<std::size_t>;
 
 /// An image at a node that has nothing of it.
@@ -53,13 +53,13 @@ struct ColdImage {
     std::vector<ReadaheadWindow::Layer> layers;
     std::vector<ReadaheadWindow::State> states;
     ReadaheadWindow window{{}};
-    std::uint64_t ahead_max = 32 * kMiB;
+    std::uint64_t ahead_max = 32 * kMebi;
 };
 
 }  // namespace
 
 TEST_CASE("layers are read ahead from the second one that is asked for, and only those behind it") {
-    ColdImage image(std::vector(6, kMiB / 2));
+    ColdImage image(std::vector(6, kMebi / 2));
     image.window.on_asked(digest_of(HashAlg::sha256, as_bytes("config")));
     image.ask({2, 2});
     CHECK(image.begun().empty());
@@ -71,7 +71,7 @@ TEST_CASE("layers are read ahead from the second one that is asked for, and only
 }
 
 TEST_CASE("the layer behind large ones is begun when these are nearly here") {
-    ColdImage image(std::vector(5, 20 * kMiB));
+    ColdImage image(std::vector(5, 20 * kMebi));
     image.ask({0, 1});
     image.states[0].missing = image.states[1].missing = ReadaheadWindow::kMissingMin / 2;
     CHECK(image.begun().empty());
@@ -81,7 +81,7 @@ TEST_CASE("the layer behind large ones is begun when these are nearly here") {
 
 TEST_CASE("a node that still shares a layer out leaves it to others to be the first for the next one") {
     // One fetched six layers of nine, and all waited for its uplink.
-    ColdImage image({ReadaheadWindow::kMissingMin, kMiB, kMiB});
+    ColdImage image({ReadaheadWindow::kMissingMin, kMebi, kMebi});
     image.ask({0, 1});
     image.states[0] = {.offered = true};
     CHECK(image.begun().empty());
@@ -105,8 +105,8 @@ TEST_CASE("tiny layers are read ahead so many at a time") {
 }
 
 TEST_CASE("no more is read ahead than the limit, until the client comes nearer") {
-    ColdImage image(std::vector(10, kMiB / 2));
-    image.ahead_max = kMiB;
+    ColdImage image(std::vector(10, kMebi / 2));
+    image.ahead_max = kMebi;
     image.ask({0, 1});
     CHECK(image.begun() == Places{2, 3});
     image.arrive({0, 2});
@@ -116,7 +116,7 @@ TEST_CASE("no more is read ahead than the limit, until the client comes nearer")
 }
 
 TEST_CASE("layers that are too large, here, or on their way for somebody else are not read ahead") {
-    ColdImage image({kMiB, kMiB, 33 * kMiB, kMiB, kMiB, kMiB});
+    ColdImage image({kMebi, kMebi, 33 * kMebi, kMebi, kMebi, kMebi});
     image.arrive({3});
     image.states[4].coming = true;
     image.ask({0, 1});
@@ -124,7 +124,7 @@ TEST_CASE("layers that are too large, here, or on their way for somebody else ar
 }
 
 TEST_CASE("nothing more is read ahead") {
-    ColdImage image(std::vector(5, kMiB));
+    ColdImage image(std::vector(5, kMebi));
     image.ask({0, 1});
     SUBCASE("when the client has gone") { image.states[0].read = image.states[1].read = false; }
     SUBCASE("when it waits for no layer") { image.arrive({0, 1}); }
