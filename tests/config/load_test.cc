@@ -402,7 +402,7 @@ TEST_CASE("nought is refused, or means what its key says, and never that there i
     // An operator who writes 0 for "unlimited" must hear that a limit stays a limit.
     const std::vector<std::string_view> taken{"stop-timeout",   "io-threads",       "disk-threads",
                                               "store.min-free", "store.scrub-every", "rdma.listen-port", "rdma.tos",
-                                              "rdma.ack-timeout", "upstream-tag-ttl"};
+                                              "rdma.ack-timeout", "upstream-tag-ttl", "readahead"};
     for (const Key& key : keys()) {
         const bool number = key.type == Type::count || key.type == Type::size ||
                             key.type == Type::share || key.type == Type::duration || key.type == Type::rate;
