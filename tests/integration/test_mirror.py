@@ -88,7 +88,11 @@ def test_nodes_that_want_the_same_hundred_layers_fetch_24_at_once():
                 answers.append((digest, clients.submit(node.get, f"/v2/library/app/blobs/{digest}")))
                 time.sleep(0.005)
         most = upstream.most_open
-        until(lambda: "registry_queue" in [cause["cause"] for cause in mesh[1].json("why", layers[-1])], "why says so")
+
+        def causes():  # until the last request has come to its layer, that is unknown, and `why` ends with 4
+            said = json.loads(mesh[1].cli("why", layers[-1], "--json", code=None).stdout)
+            return [cause["cause"] for cause in said]
+        until(lambda: "registry_queue" in causes(), "why says so")
         all_have_asked.set()
         for digest, answer in answers:
             got = answer.result()
