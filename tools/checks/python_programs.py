@@ -9,6 +9,8 @@ import time
 from . import tree
 from .runner import OutOfTime
 
+LAST_LINES = 2
+
 
 def python_tests(runner, tally, folder, env=None, at_once=1, without=(), beside=(), first=()):
     """Every tests/<folder>/test_*.py, a program that ends with 'N passed, N failed'; `at_once` of them at a time. `env`
@@ -46,14 +48,17 @@ def python_tests(runner, tally, folder, env=None, at_once=1, without=(), beside=
 
 
 def failures(output):
-    """[(case, the exception that ended it)] of what a python test printed: a log may keep the closing lines alone."""
-    found, last = [], ""
-    for line in output.splitlines():
+    """[(case, the exception that ended it)] of what a python test printed: a log may keep the closing lines alone.
+    Of an exception with many lines the first and the last ones: it may quote a program, which ends with its error."""
+    found, said = [], []
+    for line in filter(None, map(str.strip, output.splitlines())):
         if end := re.match(r"FAILED ([^(]+)", line):
-            found.append((end[1].strip(), last))
-            last = ""
-        elif re.match(r"\s*[\w.]*(Failure|Error|Expired|Exception)\b.*:", line):
-            last = line.strip()
+            found.append((end[1].strip(), " ... ".join(f"{one:.400}" for one in said[:1] + said[1:][-LAST_LINES:])))
+            said = []
+        elif re.match(r"[\w.]*(Failure|Error|Expired|Exception)\b.*:", line):
+            said = [line]
+        elif said:
+            said.append(line)
     return found
 
 
@@ -71,7 +76,7 @@ def count_python(tally, name, code, output, took):
     if slow := [f"{case} {took:.0f} s" for took, case in sorted(cases, reverse=True)[:3] if took >= 30]:
         print(f"      the longest: {', '.join(slow)}", flush=True)
     for case, before in failures(output) or [("?", "")] * failed:
-        tally.bad(f"{name} {case}" + (f": {before:.300}" if before else ""))
+        tally.bad(f"{name} {case}" + (f": {before}" if before else ""))
     if passed + failed == 0:
         tally.bad(f"{name}: ran no test (exit {code})")
     elif code != 0 and failed == 0:

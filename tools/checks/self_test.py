@@ -11,7 +11,7 @@ import tempfile
 
 from . import sessions, tree
 from .doctest_programs import doctests, room_jobs
-from .python_programs import python_tests
+from .python_programs import failures, python_tests
 from .verdict import run_suites
 
 DOCTEST = "[doctest] test cases: {} | {} passed | {} failed | {} skipped"
@@ -121,10 +121,14 @@ def self_test():
             if (code == 0) != sound or not closing or (closing[2] == "0") != sound:
                 wrong += 1
                 print(f"{story}: exit {code} with\n{said.getvalue()}")
+        told = failures("Traceback\nharness.Failure: head\na\nb\nwhy\n\nFAILED it (1 s)\nFAILED mute (1 s)\n")
+        if told != [("it", "harness.Failure: head ... b ... why"), ("mute", "")]:
+            wrong += 1
+            print(f"a failure of many lines was told as {told}")
         signals = (signal.SIGTERM, signal.SIGINT)
         for number in signals:
             if left := left_behind_by(number, root):
                 wrong += 1
                 print(f"a check that was ended by {number.name} left the processes {left} behind")
-        print(f"{len(stories) + len(signals) - wrong} stories told right, {wrong} wrong")
+        print(f"{len(stories) + len(signals) + 1 - wrong} stories told right, {wrong} wrong")
         return 1 if wrong else 0
