@@ -1,12 +1,14 @@
 """A node begins the next layers of an image while its client reads earlier ones (docs/decisions/0090)."""
 import contextlib
 import os
+import pathlib
+import signal
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from harness import Mesh, digest_of, equal, file_of, run_cases, until  # noqa: E402
+from harness import Mesh, check, digest_of, equal, file_of, run_cases, until  # noqa: E402
 from test_metrics import count  # noqa: E402
 from upstream import mirrored, once, pull  # noqa: E402
 
@@ -64,6 +66,65 @@ def test_who_only_looks_into_an_image_causes_no_more_fetches():
             with waiting_for(node, upstream, [config, *layers][wanted], **headers):
                 time.sleep(0.3)
             equal((layers_read_ahead(node), upstream.count("GET", layers[3])), (0, 0), words)
+
+
+def nothing_is_read_ahead(node, upstream, layers, words):
+    with waiting_for(node, upstream, layers[:2]):
+        time.sleep(0.3)
+    equal((layers_read_ahead(node), [upstream.count("GET", one) for one in layers[2:]]), (0, [0, 0]), words)
+
+
+def test_sighup_switches_it_off():
+    with mirrored(0) as (mesh, upstream):
+        path = pathlib.Path(mesh.root, "node.toml")
+        path.write_text("")
+        node = mesh.add("--config", str(path))
+        path.write_text("readahead = 0\n")
+        node.process.send_signal(signal.SIGHUP)
+        until(lambda: "config.reloaded" in node.log_text(), "the file is read")
+        nothing_is_read_ahead(node, upstream, new_image(upstream, node, [1000] * 4)[1], "after SIGHUP")
+
+
+def test_a_node_that_drains_takes_nothing_that_it_was_not_asked_for():
+    with mirrored(2) as (mesh, upstream):
+        layers = new_image(upstream, mesh[1], [1000] * 4)[1]
+        mesh[1].cli("drain", "--no-wait")
+        nothing_is_read_ahead(mesh[1], upstream, layers, "while it drains")
+
+
+def test_a_node_without_room_fetches_nothing_that_it_could_not_keep():
+    with mirrored(1, "--store-max-bytes", "1MiB", "--store-min-free", "0") as (mesh, upstream):
+        layers = new_image(upstream, mesh[1], [1_100_000] * 5)[1]
+        equal(digest_of(mesh[1].get(f"/v2/{NAME}/blobs/{layers[0]}").body), layers[0], "a layer that passes through")
+        nothing_is_read_ahead(mesh[1], upstream, layers[1:], "without room")
+
+
+def test_it_leaves_places_at_the_registry_to_what_clients_ask_for():
+    """Of 24, however many images are read."""
+    with mirrored(1) as (mesh, upstream), ThreadPoolExecutor(6) as pool:
+        images = [new_image(upstream, mesh[1], [1000] * 16)[1] for _ in range(3)]
+        upstream.holds_back = lambda path: "/blobs/" in path
+        try:
+            asked = [digest for layers in images for digest in layers[:2]]
+            answers = [pool.submit(mesh[1].get, f"/v2/{NAME}/blobs/{digest}") for digest in asked]
+            until(lambda: all(upstream.count("GET", digest) for digest in asked), "what clients wait for is fetched")
+            until(lambda: upstream.count("GET", "/blobs/") >= 20, "and more")
+            time.sleep(0.3)
+            check(layers_read_ahead(mesh[1]) <= 18, f"{layers_read_ahead(mesh[1])} layers were read ahead")
+        finally:
+            upstream.holds_back = lambda path: False
+        equal({answer.result().status for answer in answers}, {200}, "what the clients got")
+
+
+def test_it_ends_at_a_layer_that_the_registry_has_lost():
+    with mirrored(1) as (mesh, upstream):
+        layers = new_image(upstream, mesh[1], [1000, 1000, 5_000_000, 1000])[1]
+        upstream.stumbles[layers[2]] = 404
+        with waiting_for(mesh[1], upstream, layers[:2]):
+            until(lambda: not upstream.stumbles, "the third one is tried")
+            time.sleep(0.5)
+        equal([upstream.count("GET", one) for one in layers[2:]], [0, 0], "it is not tried again, nor the next one")
+        equal(digest_of(mesh[1].get(f"/v2/{NAME}/blobs/{layers[3]}").body), layers[3], "which a client gets")
 
 
 def test_of_two_images_with_one_base_only_that_is_read_ahead():
