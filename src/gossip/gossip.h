@@ -81,6 +81,8 @@ struct ProbeAnswered {
     NodeId by;
     Duration took{};
 };
+/// Neither the target of a probe nor any of its helpers has answered: this node's words may not get out.
+struct ProbeUnheard {};
 /// For the log; each text at most once in Options::warn_every.
 struct Warn {
     std::string text;
@@ -88,7 +90,7 @@ struct Warn {
 
 using Action =
     std::variant<Send, MemberChanged, MemberForgotten, KeepLinks, Refuted, IdentityConflict,
-                 ProbeAnswered, Warn, EpochSpent>;
+                 ProbeAnswered, ProbeUnheard, Warn, EpochSpent>;
 using Outbox = std::vector<Action>;
 
 /// How many members are in each state, self not counted.

@@ -90,6 +90,7 @@ void Gossip::Core::probe_failed(Instant now, RequestId sequence, Outbox& out) {
     const std::size_t missing =
         probe.helpers.empty() ? 1 : probe.helpers.size() - probe.nacks.size();
     health_.add(static_cast<int>(missing));
+    if (!probe.helpers.empty() && probe.nacks.empty()) out.emplace_back(ProbeUnheard{});
     if (probe.replaced_by.known()) {
         replaced(now, probe.target, probe.replaced_by, out);
         return;

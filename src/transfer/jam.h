@@ -18,6 +18,8 @@ class Jam {
         if (until_ == Instant{} || now >= until_ + kLasts) since_ = now;
         until_ = now + kLasts;
     }
+    /// Its own probe has found the same. The members may well be dead, so that only excuses waits (0091).
+    void on_unheard(Instant now) { unheard_until_ = now + kUntilSuspected; }
     /// To a dial, whatever it says.
     void on_answer() { credit_ = std::min(credit_ + kForAnAnswer, kCreditMax); }
 
@@ -25,8 +27,10 @@ class Jam {
     [[nodiscard]] bool holds_up(Instant now, Duration without_source, Duration stood) const {
         return now < until_ && stood >= kAfter && without_source >= kAfter && without_source < kLongest;
     }
-    /// How long a wait that began at `since` may be this node's own fault. In the past, where nobody suspects it.
-    [[nodiscard]] Instant excuses_until(Instant since) const { return std::min(until_, since + kLongest); }
+    /// How long a wait that began at `since` may be this node's own fault. In the past, where there is no sign of that.
+    [[nodiscard]] Instant excuses_until(Instant since) const {
+        return std::min(std::max(until_, unheard_until_), since + kLongest);
+    }
     /// A peer that was found silent or slow at that time may have got the request late, or never.
     [[nodiscard]] bool explains(Instant found) const {
         return until_ != Instant{} && found >= since_ - kAround && found < until_ - kLasts + kAround;
@@ -46,6 +50,7 @@ class Jam {
 
   private:
     static constexpr Duration kLasts = 30s;  // behind a queue of 10 s suspicions came up to 12 s apart
+    static constexpr Duration kUntilSuspected = 15s;  // mostly 1 s, and once 6: others probe it by lot
     static constexpr Duration kAround = 10s;  // of a suspicion
     static constexpr Duration kAfter = 1s;
     static constexpr Duration kLongest = 100s;
@@ -56,6 +61,7 @@ class Jam {
 
     Instant since_{};  // the first of the suspicions that came less than a minute apart
     Instant until_{};
+    Instant unheard_until_{};
     Instant next_dial_{};
     unsigned credit_ = 0;  // dials that need no pause
 };

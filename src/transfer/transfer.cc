@@ -46,6 +46,8 @@ void Transfer::on_forgotten(const NodeId& id) {
 
 void Transfer::on_suspected(Instant now) { impl_->context.jam.on_suspected(now); }
 
+void Transfer::on_unheard(Instant now) { impl_->context.jam.on_unheard(now); }
+
 void Transfer::want(Instant now, const Digest& digest, std::optional<std::uint64_t> size,
                     ChunkMap already_have, std::optional<Chain> chain, Outbox& out) {
     const std::size_t begin = out.size();

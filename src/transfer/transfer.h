@@ -111,6 +111,8 @@ class Transfer {
     void on_forgotten(const NodeId& id);
     /// This node has heard that a member suspects it, or takes it for dead (jam.h).
     void on_suspected(Instant now);
+    /// It has just sent chunks, and several members have not answered it (jam.h).
+    void on_unheard(Instant now);
 
     // Downloads.
 

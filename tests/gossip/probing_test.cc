@@ -76,6 +76,7 @@ TEST_CASE("a member that answers neither directly nor through helpers is suspect
         bench.pass(1s);
         CHECK(bench.state(5) == MemberState::suspect);
         CHECK(bench.core.local_health() <= before);  // the helpers vouch for this node
+        CHECK(bench.all<ProbeUnheard>().empty());
         bool told = false;
         for (const Send& send : bench.all<Send>()) {
             if (send.to != id_of(5) || send.message.updates.empty()) continue;
@@ -87,6 +88,7 @@ TEST_CASE("a member that answers neither directly nor through helpers is suspect
     SUBCASE("nobody says anything: this node doubts itself") {
         bench.pass(1s);
         CHECK(bench.core.local_health() >= 2);
+        CHECK_FALSE(bench.all<ProbeUnheard>().empty());
     }
 }
 

@@ -202,6 +202,8 @@ void Core::act(gossip::Action& action) {
         epoch_spent(spent->seen);
     } else if (const auto* answered = std::get_if<gossip::ProbeAnswered>(&action)) {
         if (Meters* meters = parts_.options.meters) meters->probe_rtt.observe(seconds_of(answered->took));
+    } else if (std::holds_alternative<gossip::ProbeUnheard>(action)) {
+        if (has_sent_chunks_before(parts_.now())) parts_.transfer.on_unheard(parts_.now());
     } else if (const auto* warn = std::get_if<gossip::Warn>(&action)) {
         log::warn("gossip", {{"what", warn->text}});
     }

@@ -60,9 +60,12 @@ void Core::read_behind_chunks(const std::string& repository, const repo::Query& 
 }
 
 bool Core::may_stand_behind_chunks(Instant since) const {
-    const bool sends = parts_.transfer.uploads().active > 0 || (served_at_ && since < *served_at_ + kChunksQueueFor);
-    if (sends && parts_.now() < since + kChunksQueueFor) return true;
+    if (has_sent_chunks_before(since) && parts_.now() < since + kChunksQueueFor) return true;
     return parts_.now() < parts_.transfer.jam_excuses_until(since);
+}
+
+bool Core::has_sent_chunks_before(Instant moment) const {
+    return parts_.transfer.uploads().active > 0 || (served_at_ && moment < *served_at_ + kChunksQueueFor);
 }
 
 void Core::ask_owners(std::string_view repository, repo::Query query, RowsAnswer answer) {

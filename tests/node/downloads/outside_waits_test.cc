@@ -132,6 +132,33 @@ TEST_CASE("a node that the members suspect keeps its client while it reaches no 
     }
 }
 
+TEST_CASE("it keeps its client from when its own probes go unanswered behind its chunks, before anybody suspects it") {
+    // The first suspicion came after more than the client's 8 s, in about one jam of a hundred.
+    Puller node;
+    const Bytes blob = pattern(3'000'000);
+    BodyReader reader;
+    node.follow(reader, blob);
+    for (unsigned n = 2; n <= 9; ++n) meet(node.core, n);  // they answer nothing
+    const auto jam = [&](int seconds) {
+        for (int second = 0; second < seconds; ++second, node.pass(1s)) {
+            for (unsigned n = 2; n <= 9; ++n) keep_alive(node.core, n);
+            if (second % 7 != 6 || node.origin.receiver == nullptr) continue;
+            node.origin.receiver->on_end(fail(Errc::timeout, "cannot connect"));
+        }
+    };
+    SUBCASE("it has sent a chunk") {
+        node.core.on_serve_end(peer(2), 1, true);
+        jam(14);
+        CHECK_FALSE(reader.failed);
+        jam(40);  // and no suspicion comes: it is cut off
+        CHECK(reader.failed);
+    }
+    SUBCASE("it has not") {
+        jam(14);
+        CHECK(reader.failed);
+    }
+}
+
 TEST_CASE("a registry that trickles does not keep its place among the fetches for ever") {
     // Twenty-four such connections kept every other blob from coming, for days.
     Puller node;
