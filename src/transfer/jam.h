@@ -29,7 +29,7 @@ class Jam {
     }
     /// How long a wait that began at `since` may be this node's own fault. In the past, where there is no sign of that.
     [[nodiscard]] Instant excuses_until(Instant since) const {
-        return std::min(std::max(until_, unheard_until_), since + kLongest);
+        return std::max(std::min(until_, since + kLongest), std::min(unheard_until_, since + kLongestUnsuspected));
     }
     /// A peer that was found silent or slow at that time may have got the request late, or never.
     [[nodiscard]] bool explains(Instant found) const {
@@ -54,6 +54,7 @@ class Jam {
     static constexpr Duration kAround = 10s;  // of a suspicion
     static constexpr Duration kAfter = 1s;
     static constexpr Duration kLongest = 100s;
+    static constexpr Duration kLongestUnsuspected = 30s;
     static constexpr Duration kPause = 2s;  // a dial has failed by then
     static constexpr unsigned kForAnAnswer = 2;
     static constexpr unsigned kCreditMax = 10;

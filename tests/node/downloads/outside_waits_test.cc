@@ -133,7 +133,7 @@ TEST_CASE("a node that the members suspect keeps its client while it reaches no 
 }
 
 TEST_CASE("it keeps its client from when its own probes go unanswered behind its chunks, before anybody suspects it") {
-    // The first suspicion came after more than the client's 8 s, in about one jam of a hundred.
+    // The first suspicion came after more than the client's 8 s.
     Puller node;
     const Bytes blob = pattern(3'000'000);
     BodyReader reader;
@@ -150,7 +150,7 @@ TEST_CASE("it keeps its client from when its own probes go unanswered behind its
         node.core.on_serve_end(peer(2), 1, true);
         jam(14);
         CHECK_FALSE(reader.failed);
-        jam(40);  // and no suspicion comes: it is cut off
+        jam(18);  // and no suspicion comes: it is cut off
         CHECK(reader.failed);
     }
     SUBCASE("it has not") {
