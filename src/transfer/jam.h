@@ -18,7 +18,7 @@ class Jam {
         if (until_ == Instant{} || now >= until_ + kLasts) since_ = now;
         until_ = now + kLasts;
     }
-    /// Its own probe has found the same. The members may well be dead, so that only excuses waits (0091).
+    /// Nobody has answered its probe. They may well be dead, so this bears on excuses_until() alone (0091).
     void on_unheard(Instant now) { unheard_until_ = now + kUntilSuspected; }
     /// To a dial, whatever it says.
     void on_answer() { credit_ = std::min(credit_ + kForAnAnswer, kCreditMax); }

@@ -89,9 +89,12 @@ def test_nodes_that_want_the_same_hundred_layers_fetch_24_at_once():
                 time.sleep(0.005)
         most = upstream.most_open
 
-        def causes():  # until the last request has come to its layer, that is unknown, and `why` ends with 4
-            said = json.loads(mesh[1].cli("why", layers[-1], "--json", code=None).stdout)
-            return [cause["cause"] for cause in said]
+        def causes():
+            why = mesh[1].cli("why", layers[-1], "--json", code=None)
+            if why.returncode == 4:  # unknown, until the last request has come to its layer
+                return []
+            equal(why.returncode, 0, f"exit of why: {why.stderr}")
+            return [cause["cause"] for cause in json.loads(why.stdout)]
         until(lambda: "registry_queue" in causes(), "why says so")
         all_have_asked.set()
         for digest, answer in answers:

@@ -186,7 +186,7 @@ class Core final : private transfer::LocalBlobs {
     /// Again when they did not answer and this node's own uplink may be the reason. `since`: the first try.
     void read_behind_chunks(const std::string& repository, const repo::Query& query, RowsAnswer answer, Instant since);
     [[nodiscard]] bool may_stand_behind_chunks(Instant since) const;
-    /// So shortly before that they may still have been in the queue of its uplink; or since.
+    /// Whether chunks may have been in the queue of its uplink at `moment`, or later.
     [[nodiscard]] bool has_sent_chunks_before(Instant moment) const;
     void act(repo::Action& action);
     void persist(repo::Persist& action);

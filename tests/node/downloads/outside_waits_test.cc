@@ -142,7 +142,7 @@ TEST_CASE("it keeps its client from when its own probes go unanswered behind its
     const auto jam = [&](int seconds) {
         for (int second = 0; second < seconds; ++second, node.pass(1s)) {
             for (unsigned n = 2; n <= 9; ++n) keep_alive(node.core, n);
-            if (second % 7 != 6 || node.origin.receiver == nullptr) continue;
+            if (second % 7 != 6 || node.origin.receiver == nullptr) continue;  // a dial takes 7 s to fail
             node.origin.receiver->on_end(fail(Errc::timeout, "cannot connect"));
         }
     };
