@@ -12,7 +12,7 @@ constexpr std::size_t kWindowFrom = 3;  // downloaders: fewer reach the bound wi
 constexpr std::uint64_t kStretch = 32;  // chunks: four times what the sockets of all slots take at once
 constexpr unsigned kQuickInARow = 16;   // chunks: more than the burst of a shaper lets through
 constexpr Duration kLately = 1s;
-constexpr double kFillsLink = 2.0 / 3;  // of its speed
+constexpr double kFillsLink = 0.3;  // of its speed: as much as windows still carry while the downlink is full
 
 double speed_of(std::uint64_t bytes, Duration took) {
     return static_cast<double>(bytes) / seconds_of(std::max<Duration>(took, 1us));

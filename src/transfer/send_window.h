@@ -17,7 +17,7 @@ class SendWindow {
     /// A chunk was asked for, of a blob that so many download: neighbours, and this node.
     void on_asked(Instant now, std::size_t downloaders);
     /// A chunk has come from a registry. Where those fill the downlink, acknowledgements queue behind them, and a
-    /// window would leave the uplink idle. Not so at one of several nodes that share the registry's link (0065).
+    /// window would leave the uplink idle. Not so at one of many nodes that share the registry's link (0065, 0092).
     /// `first`: of its blob. A pause before any other is a slow registry, and no new beginning (0068).
     void on_registry_bytes(Instant now, std::uint64_t bytes, bool first);
     /// The socket has taken the last of a chunk's `bytes`.

@@ -61,6 +61,14 @@ TEST_CASE("a node that fetches one layer of several has a window, though a regis
         fetches(1, 2s);
         CHECK_FALSE(sender.in_a_crowd());
     }
+    SUBCASE("not when it has half of that link, or a third") {
+        // Chunks of others filled its downlink, windows carried a third of its uplink, and all ran dry.
+        sender.serves(65, 50ms);
+        fetches(20, 100ms);
+        CHECK_FALSE(sender.in_a_crowd());
+        fetches(20, 150ms);
+        CHECK_FALSE(sender.in_a_crowd());
+    }
     SUBCASE("also when so many share the registry that its chunks come seconds apart") {
         // Each of them passed for a new beginning, and took the window away for a second.
         sender.serves(65, 50ms);
