@@ -1,9 +1,9 @@
 #include "node/downloads/slow_fetcher.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "node/downloads/slow_members.h"
+#include "node/downloads/uptake.h"
 
 namespace fastreg::node {
 namespace {
@@ -26,8 +26,9 @@ bool holds_all_up(const SlowFetcher::Look& look, const transfer::PeerView& fetch
 
 bool SlowFetcher::should_take_over(Instant now, const Look& look) {
     const auto fetcher = std::ranges::find(look.pull.peers, look.fetcher, &transfer::PeerView::node);
-    if (std::exchange(fetcher_, look.fetcher) != look.fetcher) since_ = Instant::never();
-    if (tried_ || fetcher == look.pull.peers.end() || !holds_all_up(look, *fetcher)) {
+    if (fetcher_.known() && fetcher_ != look.fetcher) catches_up_until_ = now + Uptake::kCatchUpMost;
+    fetcher_ = look.fetcher;
+    if (tried_ || now < catches_up_until_ || fetcher == look.pull.peers.end() || !holds_all_up(look, *fetcher)) {
         since_ = Instant::never();
         return false;
     }

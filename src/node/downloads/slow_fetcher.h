@@ -28,11 +28,13 @@ class SlowFetcher {
     };
 
     /// Every Intake::kLookEvery. True when it has looked so for twice the time of a chunk from the fetcher, which is
-    /// longer than the start of a fan-out does; and only once, or the lease could go round.
+    /// longer than the start of a fan-out does; and only once, or the lease could go round. Never of a successor that
+    /// may still be catching up: all run dry meanwhile, however quick it is (docs/decisions/0092).
     [[nodiscard]] bool should_take_over(Instant now, const Look& look);
 
   private:
     NodeId fetcher_;
+    Instant catches_up_until_{};
     Instant since_ = Instant::never();  // it looks slow
     bool tried_ = false;
 };

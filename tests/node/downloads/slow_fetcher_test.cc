@@ -59,14 +59,19 @@ TEST_CASE_FIXTURE(BehindAFetcher, "it does not where another fetcher would gain 
     CHECK(looks_for(60s) == 0);
 }
 
-TEST_CASE_FIXTURE(BehindAFetcher, "what it saw before a good moment, or of another fetcher, does not count") {
+TEST_CASE_FIXTURE(BehindAFetcher, "what it saw before a good moment does not count") {
     CHECK(looks_for(1s) == 0);
-    SUBCASE("a good moment") {
-        pull.peers[0].chunk_takes = 150ms;
-        CHECK(looks_for(Intake::kLookEvery) == 0);
-        pull.peers[0].chunk_takes = 500ms;
-    }
-    SUBCASE("another fetcher") { look.fetcher = pull.peers[0].node = {{std::byte{3}}}; }
+    pull.peers[0].chunk_takes = 150ms;
+    CHECK(looks_for(Intake::kLookEvery) == 0);
+    pull.peers[0].chunk_takes = 500ms;
     CHECK(looks_for(1s) == 0);
+    CHECK(looks_for(1s) == 1);
+}
+
+TEST_CASE_FIXTURE(BehindAFetcher, "a successor has 16 s to catch up, and is then judged anew") {
+    // Each takeover let all run dry, and so brought on the next: 34 requests for 8 layers.
+    CHECK(looks_for(1s) == 0);
+    look.fetcher = pull.peers[0].node = {{std::byte{3}}};
+    CHECK(looks_for(17s) == 0);
     CHECK(looks_for(1s) == 1);
 }
