@@ -8,6 +8,7 @@ import collections
 import concurrent.futures
 import hashlib
 import http.client
+import itertools
 import os
 import pathlib
 import re
@@ -47,6 +48,8 @@ class Blob(collections.namedtuple("Blob", "url digest data")):
 class Second:
     """A blob that the first hosts ask their `nodes` for, `after` seconds into the fan-out of others."""
 
+    LEAD = 0  # seconds that the others wait
+
     def __init__(self, nodes, blob, after):
         self.work, self.blob, self.after = wanted_by_all(nodes, [blob]), blob, after
         self.clients = []
@@ -61,6 +64,20 @@ class Second:
     def outlasted(self, times):
         """Then it was not beside the others for all of its time. `times`: of pull_everywhere()."""
         return max(client.end for client in self.clients) > min(end for _, end in times)
+
+
+class Fetchers:
+    """The first hosts ask their `nodes` for `counts` of the blobs each, just before all ask for all: so those nodes fetch
+    them from the registry. Else it is chance who does."""
+
+    LEAD = 0.15
+
+    def __init__(self, nodes, blobs, counts):
+        left = iter(blobs)
+        self.work = [wanted_by_all([node], list(itertools.islice(left, count)))[0] for node, count in zip(nodes, counts)]
+
+    def begin(self, hosts):
+        return [readers.Reader(host, blobs, 0) for host, blobs in zip(hosts, self.work)]
 
 
 def arp_entries_max():
@@ -235,22 +252,23 @@ class Swarm:
         """The same for the hosts with slower links."""
         return max(self.bound(size, link), size / (link * self.slow.mbit / self.mbit))
 
-    def pull_everywhere(self, work, stagger=0.0, fault=None, links=None, retries=0, at_once=None, second_blobs=()):
+    def pull_everywhere(self, work, stagger=0.0, fault=None, links=None, retries=0, at_once=None, beside=()):
         """What host `number` is to fetch is `work[number - 1]`, a list of Blob: all at once, or one host every `stagger`
         seconds. Each host's (begin, end) in seconds since the first began, None for one that `fault` (faults.py) has
         lost, and the share of the processors in use. Every byte is compared. `links`: downlinks.Downlinks to fill, where
         there is no fault; and `retries`: how often a client may then ask anew for a body that was cut.
-        `at_once`: blobs that a client has asked for at a time; else all. `second_blobs`: of Second, where there is no fault."""
+        `at_once`: blobs that a client has asked for at a time; else all. `beside`: more clients, of Second or Fetchers, where there is no fault."""
         if fault:
             fault.prepare(work)
-        wanted = [*work, *(blobs for second in second_blobs for blobs in second.work)]
+        wanted = [*work, *(blobs for more in beside for blobs in more.work)]
         rig.recycle_pages(self.rig.fast, sum(blob.size for blobs in wanted for blob in blobs), lasting=True)
         if fault:
             fault.begin(work)
             retries = fault.retries()
-        clients = [readers.Reader(self.hosts[i + 1], blobs, i * stagger + SLOW_LEAD * (0 < self.slow.count <= i), retries, at_once)
+        lead = max((more.LEAD for more in beside), default=0)
+        clients = [readers.Reader(self.hosts[i + 1], blobs, lead + i * stagger + SLOW_LEAD * (0 < self.slow.count <= i), retries, at_once)
                    for i, blobs in enumerate(work)]
-        later = [client for second in second_blobs for client in second.begin(self.hosts[1:])]
+        later = [client for more in beside for client in more.begin(self.hosts[1:])]
         busy, start = processors(), time.monotonic()
         reading = in_background(lambda: readers.read_all(clients + later))
         lost = fault.watch(clients) if fault else ()
