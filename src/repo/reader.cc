@@ -18,10 +18,13 @@ constexpr std::size_t kAnswerCostMax = std::size_t{16} << 20U;  // bytes of one 
 /// Questions that come with every pull: one key, or whether a repository has any row.
 bool is_shared(const Query& query) { return !query.range || (query.limit == 1 && query.after.empty()); }
 
+/// Its answer may say that owners who were not heard could know more.
+bool may_be_partial(const Query& query) { return query.range || query.lack_will_do; }
+
 std::string question_of(std::string_view repository, const Query& query) {
     std::string question(repository);
     question += {'\0', query.range ? 'r' : '-', query.follow ? 'f' : '-', query.deleted ? 'd' : '-',
-                 query.one_will_do ? '1' : '-', query.none_will_do ? '0' : '-'};
+                 query.one_will_do ? '1' : '-', query.none_will_do ? '0' : '-', query.lack_will_do ? 'l' : '-'};
     return question + query.key;
 }
 
@@ -196,7 +199,7 @@ bool Reader::one_does(Instant now, const Read& read) const {
     const auto has_it = [&](const auto& entry) {
         return std::ranges::any_of(entry.second.rows, [&](const Row& r) { return !r.tombstone && !mesh_.outlived(r); });
     };
-    return (read.query.range || std::ranges::all_of(read.answers, has_it)) && rest_is_away(now, read);
+    return (may_be_partial(read.query) || std::ranges::all_of(read.answers, has_it)) && rest_is_away(now, read);
 }
 
 bool Reader::none_does(Instant now, const Read& read) const {
@@ -345,7 +348,7 @@ void Reader::join(Instant now, Open::iterator it, Outbox& out) {
         return end(read, std::unexpected<Error>(missing(read)), false, out);
     }
     auto rows = std::move(read.rows);
-    end(read, std::move(rows), read.query.range && (more || of_one), out);
+    end(read, std::move(rows), (read.query.range && more) || (may_be_partial(read.query) && of_one), out);
 }
 
 void Reader::repair(const std::map<NodeId, std::vector<Row>>& repairs, Outbox& out) {

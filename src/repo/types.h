@@ -60,6 +60,7 @@ struct Query {
     bool one_will_do = false;  // see or_of_one()
     bool hurried = false;      // see in_a_hurry()
     bool none_will_do = false;  // see or_of_none()
+    bool lack_will_do = false;  // see or_whatever_one_has()
 
     [[nodiscard]] static Query one(std::string key) { return {false, std::move(key), {}, 1, false}; }
     [[nodiscard]] static Query one_even_deleted(std::string key) {
@@ -82,6 +83,12 @@ struct Query {
     /// write (docs/decisions/0087). Of a key only that it is there; of a range whatever it has, with GetDone::more.
     [[nodiscard]] Query or_of_one(this Query query) {
         query.one_will_do = true;
+        return query;
+    }
+    /// As or_of_one(), but also when that one lacks the key, and always with GetDone::more: for who has another way to
+    /// find out (docs/decisions/0093).
+    [[nodiscard]] Query or_whatever_one_has(this Query query) {
+        query.one_will_do = query.lack_will_do = true;
         return query;
     }
     /// The same, but all owners are asked at once, unless the mesh is so large that they have a line of questions.
@@ -175,7 +182,7 @@ struct GetDone {
     Token token = 0;
     /// Live rows (unless Query::deleted), ascending by key; a key that is not there is an empty list, not an error.
     Result<std::vector<Row>> rows;
-    bool more = false;  // range: there may be rows behind the last one, or at owners that did not answer
+    bool more = false;  // there may be rows behind the last one of a range, or at owners that did not answer
 };
 
 using Action = std::variant<Send, Persist, Drop, PutDone, GetDone>;

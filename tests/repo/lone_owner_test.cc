@@ -107,6 +107,18 @@ TEST_CASE_FIXTURE(LoneOwner, "that it lacks a key is no answer: it may have miss
     }
 }
 
+TEST_CASE_FIXTURE(LoneOwner, "who has another way to find out is told of that lack, and that it is the word of one") {
+    const Query other = Query::one("b/other").or_whatever_one_has().in_a_hurry();
+    CHECK(rows_at(others[0], other) == "0");
+    CHECK_FALSE(more);
+    for (const std::uint64_t away : {owners[1], owners[2]}) hang(away);
+    CHECK(rows_at(others[0], other) == "0");
+    CHECK(more);
+    CHECK(took <= 250ms);
+    CHECK(rows_at(others[0], Query::one("b/layer").or_whatever_one_has()) == "1");
+    CHECK(more);
+}
+
 TEST_CASE_FIXTURE(LoneOwner, "a range of one owner says that there may be more") {
     const Query none = Query::prefix("t/", {}, 1).or_of_one();
     CHECK(rows_at(others[0], none) == "0");
