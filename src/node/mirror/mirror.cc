@@ -17,7 +17,7 @@ namespace {
 constexpr Duration kManifestKnown = 10s;  // who asked for it in the same moment reads its row
 constexpr Duration kForGood = 1h;         // of a tag that is looked up once
 constexpr Duration kRefusalLives = 3s;    // or "no such thing": who has just pushed it there waits no longer
-constexpr Duration kMarksLate = 200ms;    // as any owner is (repo/types.h)
+constexpr Duration kOwnersLate = 200ms;   // as any owner is (repo/types.h)
 constexpr std::size_t kLinksReadMax = 128;  // at a time; few manifests have more than forty blobs
 constexpr std::uint64_t kRenewAfterMs = 10ULL * 24 * 3600 * 1000;  // of the 30 days that rows live
 
@@ -391,7 +391,7 @@ void Mirror::prove(const std::string& repository, const Digest& digest, const re
         if (!others) return end(std::unexpected<Error>(others.error()));
         *others && *open ? ask_for_blob(repository, digest, Ends::with_upstream, end) : end({});
     });
-    core_.later(kMarksLate + core_.time_in_line(), [=, this] {
+    core_.later(kOwnersLate + core_.time_in_line(), [=, this] {
         if (!*open) return;
         ask_for_blob(repository, digest, Ends::with_upstream, [end](const Status& said) {
             if (said) end(said);  // else the owners may yet say that there is no mark
@@ -411,12 +411,29 @@ void Mirror::ask_for_blob(const std::string& repository, const Digest& digest, E
             if (!size) return refuse(repository, key, size.error(), false);
             mark(repository, {digest}, [=, this](const Status& marked) {
                 if (!marked) return answer(key, marked, {});
-                const repo::BlobLinkValue link = link_to(repository, *size);
-                core_.write_rows(repository, {{repo::blob_key(digest), link.encode()}}, [=, this](const Status&) {
-                    if (ends == Ends::with_rows) answer(key, {}, kManifestKnown);
-                });
-                if (ends == Ends::with_upstream) answer(key, {}, kManifestKnown);
+                const repo::Change link{repo::blob_key(digest), link_to(repository, *size).encode()};
+                if (ends == Ends::with_rows) {
+                    return write_unless_away(repository, link, [=, this] { answer(key, {}, kManifestKnown); });
+                }
+                core_.write_rows(repository, {link}, [](const Status&) {});
+                answer(key, {}, kManifestKnown);
             });
+        });
+    });
+}
+
+void Mirror::write_unless_away(const std::string& repository, const repo::Change& change, std::function<void()> then) {
+    const auto open = std::make_shared<std::function<void()>>(std::move(then));
+    const auto end = [open] {
+        if (const auto first = std::exchange(*open, nullptr)) first();
+    };
+    core_.write_rows(repository, {change}, [end](const Status&) { end(); });
+    core_.later(kOwnersLate + core_.time_in_line(), [=, this] {
+        if (!*open) return;
+        // Owners that answer a read have slow disks: who went on now would find no row, and ask the registry itself.
+        const auto row = repo::Query::one(change.key).or_whatever_one_has().in_a_hurry();
+        core_.read_rows(repository, row, [end](const Result<std::vector<repo::Row>>& rows, bool of_one) {
+            if (rows && of_one) end();
         });
     });
 }

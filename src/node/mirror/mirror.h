@@ -105,6 +105,8 @@ class Mirror {
     void hear_refusal(const std::string& repository, const Error& error);
     enum class Ends { with_upstream, with_rows };
     void ask_for_blob(const std::string& repository, const Digest& digest, Ends ends, Done done);
+    /// `then`: when the write has ended, well or not, or all but one of the owners are seen to be away.
+    void write_unless_away(const std::string& repository, const repo::Change& change, std::function<void()> then);
     void check_tag(const std::string& repository, const std::string& tag, const std::string& key, Duration lives);
     void fetch(const std::string& repository, const Digest& digest, const std::string& key);
     void renew_manifest(const std::string& repository,

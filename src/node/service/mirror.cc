@@ -52,6 +52,15 @@ OnAnswer with_patience(OnAnswer answer, const Core& core, Duration patience) {
     };
 }
 
+OnAnswer never_missing(OnAnswer answer) {
+    return [answer = std::move(answer)](ServiceAnswer said) {
+        const auto* const whole = std::get_if<r::Answer>(&said.what);
+        if (whole == nullptr || whole->head.status != 404) return answer(std::move(said));
+        const char* const why = "upstream lacks it, and too few owners say whether it was pushed here; try again";
+        say(answer, cannot_send({Errc::unavailable, 0, why}));
+    };
+}
+
 /// The page that is asked for is one that the mirrored registry named; a digest is a mark of this mesh's own list.
 bool goes_on_there(const r::Referrers& ask) { return !ask.last.empty() && !Digest::parse(ask.last); }
 
@@ -103,6 +112,8 @@ void Service::resolve(const Name& name, Sight sight, Core::Wait wait, OnResolved
                         const Result<std::vector<repo::Row>>& rows, bool) {
                         if (!rows) return then(std::unexpected<Error>(rows.error()));
                         if (mirror_ == nullptr && rows->empty()) return then(fail(Errc::unavailable, kStops));
+                        rows->empty() ? mirrored_names_.on_never_pushed(core_.now(), theirs)
+                                      : mirrored_names_.on_pushed(theirs);
                         then(rows->empty() ? Resolved{theirs, true} : Resolved{ours, false});
                     });
 }
@@ -117,9 +128,14 @@ void Service::resolve_for_digest(const Name& name, const std::string& key, Sight
     auto decide = [=, this](const Rows& ours, bool unsure, std::optional<std::uint64_t> named = {}) {
         if (named) return then(is_ours ? Resolved{name.repository, false} : Resolved{*theirs, true});
         if (!ours) return then(std::unexpected<Error>(ours.error()));
-        if (!ours->empty()) return then(Resolved{name.repository, false});
+        if (!ours->empty()) {
+            mirrored_names_.on_pushed(*theirs);
+            return then(Resolved{name.repository, false});
+        }
         if (mirror_ == nullptr) return then(fail(Errc::unavailable, kStops));
+        if (!unsure) mirrored_names_.on_never_pushed(core_.now(), *theirs);
         if (!unsure || (blob && given_.size_of(core_.now(), *theirs, *blob))) return then(Resolved{*theirs, true});
+        if (blob && mirrored_names_.contains(core_.now(), *theirs)) return then(Resolved{*theirs, true, true});
         core_.read_rows(*theirs, repo::Query::one(key).or_of_one().in_a_hurry(), [=, this](const Rows& mirrored, bool) {
             if (mirror_ == nullptr) return then(fail(Errc::unavailable, kStops));
             mirrored && !mirrored->empty() ? then(Resolved{*theirs, true}) : resolve(name, sight, wait, then);
@@ -158,6 +174,7 @@ void Service::look_up(r::GetBlob ask, Sight sight, OnAnswer answer) {
     OnResolved get = [this, ask = std::move(ask), answer = std::move(answer)](Result<Resolved> name) mutable {
         if (!name) return say(answer, refusal(name.error(), r::ErrorCode::blob_unknown));
         ask.name = {{}, std::move(name->repository), {}};
+        if (name->unsure) answer = never_missing(std::move(answer));
         answer = then_read_ahead(ask, name->mirrored, std::move(answer));
         if (!name->mirrored) return get_blob(std::move(ask), std::move(answer));
         if (mirror_ == nullptr) return say(answer, stopping());
@@ -173,8 +190,8 @@ void Service::look_up(r::ListTags ask, Sight sight, OnAnswer answer) {
     resolve(asked, sight, Core::Wait::briefly,
             [this, ask = std::move(ask), answer = std::move(answer)](const Result<Resolved>& name) {
                 if (!name) return say(answer, refusal(name.error(), r::ErrorCode::name_unknown));
-                const auto& [repository, mirrored] = *name;
-                if (!mirrored) return list_tags(ask, repository, answer);
+                const std::string& repository = name->repository;
+                if (!name->mirrored) return list_tags(ask, repository, answer);
                 list_mirrored(ask, repository, "tags/list?n=" + std::to_string(kUpstreamPage),
                               std::make_shared<std::set<std::string>>(), in_time(answer));
             });
@@ -225,8 +242,8 @@ void Service::look_up(r::Referrers ask, Sight sight, OnAnswer answer) {
     resolve(asked, sight, Core::Wait::briefly,
             [this, ask = std::move(ask), answer = std::move(answer)](const Result<Resolved>& name) {
                 if (!name) return say(answer, refusal(name.error(), r::ErrorCode::name_unknown));
-                const auto& [repository, mirrored] = *name;
-                if (!mirrored) return referrers(ask, repository, answer);
+                const std::string& repository = name->repository;
+                if (!name->mirrored) return referrers(ask, repository, answer);
                 std::string path = "referrers/" + ask.digest.str();
                 if (goes_on_there(ask)) {
                     path += '?' + ask.last;
@@ -324,17 +341,18 @@ void Service::get_mirrored(r::GetBlob ask, bool may_ask, OnAnswer answer) {
     const std::string repository = ask.name.repository;
     const Digest digest = ask.digest;
     read_for_blob(
-        repository, repo::Query::one(repo::blob_key(digest)).or_of_one(), digest, repository,
-        [this, ask = std::move(ask), may_ask, answer = std::move(answer)](auto rows, bool, auto named) {
+        repository, repo::Query::one(repo::blob_key(digest)).or_whatever_one_has(), digest, repository,
+        [this, ask = std::move(ask), may_ask, answer = std::move(answer)](auto rows, bool of_one, auto named) {
             if (mirror_ == nullptr) return say(answer, stopping());
             if (!rows && !named && (rows.error().code != Errc::unavailable || !core_.may_speak())) {
                 return say(answer, refusal(rows.error(), r::ErrorCode::blob_unknown));
             }
-            if (rows && rows->empty() && may_ask) return confirm_mirrored(ask, core_.now(), answer);
-            if (!rows || rows->empty()) return get_mirrored_without_rows(ask, answer);
+            if (rows && rows->empty() && may_ask && !of_one) return confirm_mirrored(ask, core_.now(), answer);
+            if (!rows || rows->empty()) return get_mirrored_without_rows(ask, core_.now(), answer);
             const auto link = repo::BlobLinkValue::decode(rows->front().value);
             if (!link) return say(answer, refusal(link.error(), r::ErrorCode::blob_unknown));
-            if (!may_ask && link->manifest) return get_mirrored_without_rows(ask, answer);  // not upstream's word
+            // That is not upstream's word.
+            if (!may_ask && link->manifest) return get_mirrored_without_rows(ask, core_.now(), answer);
             mirror_->prove(ask.name.repository, ask.digest, *link, [=, this](const Status& proven) {
                 if (!proven && asks_again_in_jam(proven.error(), core_.now())) {
                     return confirm_mirrored(ask, core_.now(), answer);
@@ -356,20 +374,24 @@ void Service::confirm_mirrored(const r::GetBlob& ask, Instant since, const OnAns
     if (mirror_ == nullptr) return say(answer, stopping());
     mirror_->want_blob(ask.name.repository, ask.digest, [=, this](const Status& known) {
         if (known) return get_mirrored(ask, false, answer);
-        if (!asks_again_in_jam(known.error(), since)) {
-            return say(answer, upstream_said(known.error(), r::ErrorCode::blob_unknown));
-        }
-        ++waiting_in_jam_;
-        core_.later(kAgainInJam, [=, this] {
-            --waiting_in_jam_;
-            confirm_mirrored(ask, since, answer);
-        });
+        on_unconfirmed(known.error(), since, answer, [=, this] { confirm_mirrored(ask, since, answer); });
     });
 }
 
-void Service::get_mirrored_without_rows(const r::GetBlob& ask, const OnAnswer& answer) {
+void Service::on_unconfirmed(const Error& error, Instant since, const OnAnswer& answer, std::function<void()> again) {
+    if (!asks_again_in_jam(error, since)) return say(answer, upstream_said(error, r::ErrorCode::blob_unknown));
+    ++waiting_in_jam_;
+    core_.later(kAgainInJam, [this, again = std::move(again)] {
+        --waiting_in_jam_;
+        again();
+    });
+}
+
+void Service::get_mirrored_without_rows(const r::GetBlob& ask, Instant since, const OnAnswer& answer) {
+    if (mirror_ == nullptr) return say(answer, stopping());
     mirror_->size_of_blob(ask.name.repository, ask.digest, [=, this](const Result<std::uint64_t>& size) {
-        if (!size) return say(answer, upstream_said(size.error(), r::ErrorCode::blob_unknown));
+        const auto again = [=, this] { get_mirrored_without_rows(ask, since, answer); };
+        if (!size) return on_unconfirmed(size.error(), since, answer, again);
         core_.downloads().correct_size(ask.digest, *size);
         send_mirrored(ask, *size, answer);
     });

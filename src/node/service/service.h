@@ -20,6 +20,7 @@
 #include "node/service/deadlines.h"
 #include "node/service/given_manifests.h"
 #include "node/service/link_release.h"
+#include "node/service/mirrored_names.h"
 #include "node/service/readahead.h"
 #include "node/service/tag_turns.h"
 #include "registry/annotations.h"
@@ -224,12 +225,13 @@ class Service {
     struct Resolved {
         std::string repository;
         bool mirrored = false;
+        bool unsure = false;  // it may have been pushed to of late: that upstream lacks a thing says nothing
     };
     using OnResolved = std::function<void(Result<Resolved>)>;
     /// An error when its owners do not say whether it was pushed to here.
     void resolve(const Name& name, Sight sight, Core::Wait wait, OnResolved then);
     /// The same for what is named by its digest, and so is the same wherever it comes from. One owner's word will do
-    /// where the mirrored name has that row, `key`, already (docs/decisions/0087).
+    /// where the mirrored name has that row, `key`, already (docs/decisions/0087); for a blob also by mirrored_names.h.
     void resolve_for_digest(const Name& name, const std::string& key, Sight sight, Core::Wait wait, OnResolved then);
     /// The repository of the rows that a plain name would mean at the default upstream; nothing for other names.
     [[nodiscard]] std::optional<std::string> at_default_upstream(const Name& name, Sight sight) const;
@@ -254,7 +256,9 @@ class Service {
     /// Asks upstream whether it has the blob, and how large it is; then gets it. `since`: the first try.
     void confirm_mirrored(const registry::GetBlob& ask, Instant since, const OnAnswer& answer);
     /// The rows cannot be read or written: upstream's word to this node is taken in their place.
-    void get_mirrored_without_rows(const registry::GetBlob& ask, const OnAnswer& answer);
+    void get_mirrored_without_rows(const registry::GetBlob& ask, Instant since, const OnAnswer& answer);
+    /// Upstream has not said that it has a blob: the client is told, unless a jam is reason to do that `again`.
+    void on_unconfirmed(const Error& error, Instant since, const OnAnswer& answer, std::function<void()> again);
     /// The registry was not reached, and this node's own uplink may be the reason (docs/decisions/0081).
     [[nodiscard]] bool asks_again_in_jam(const Error& error, Instant since) const;
     void send_mirrored(const registry::GetBlob& ask, std::uint64_t size, const OnAnswer& answer);
@@ -296,6 +300,7 @@ class Service {
 
     GivenManifests::Texts manifests_{8U << 20U};  // bytes
     GivenManifests given_{manifests_};
+    MirroredNames mirrored_names_;
     Readahead readahead_{core_, given_, std::bind_front(&Service::look_up_ahead, this), options_.readahead_bytes};
 };
 

@@ -54,6 +54,7 @@ struct OwnersAway : LoneNode {
             size = blob != nullptr ? blob->size : 0;
         });
         for (int i = 0; i < 3000 && status == 0; ++i, pass(10ms)) {
+            before_frames();
             for (const auto& [to, frame] : std::exchange(net.sent, {})) {
                 const auto message = wire::decode_repo(frame);
                 if (const auto* get = message ? std::get_if<wire::RepoGet>(&*message) : nullptr) answer(to, *get);
@@ -73,6 +74,7 @@ struct OwnersAway : LoneNode {
     const Digest image = digest_of(HashAlg::sha256, as_bytes("manifest"));
     std::vector<repo::Row> rows;
     std::map<std::string, std::ptrdiff_t> answering;  // owners, by repository; else all three
+    std::function<void()> before_frames = [] {};
     SizesOrigin origin{std::uint64_t{7}};
     Mirror mirror;
     Service service;
@@ -151,4 +153,53 @@ TEST_CASE_FIXTURE(OwnersAway, "and so it does for a layer whose row is not to be
     origin.says = fail(Errc::not_found, "no such blob");
     pass(11s);
     CHECK(get_layer() == 404);
+}
+
+TEST_CASE_FIXTURE(OwnersAway, "a layer that no manifest has named does not wait for owners that hang") {
+    // All nodes stood for 5 to 6 s, until those were taken for dead.
+    service.set_mirror(&mirror);
+    SUBCASE("they hang before it is asked for") { answering[kTheirs] = 1; }
+    SUBCASE("from when its row is written") {
+        before_frames = [&] {
+            if (origin.asked > 0) answering[kTheirs] = 1;
+        };
+    }
+    CHECK(get_layer() == 200);
+    CHECK(size == 7);
+    CHECK(took < 500ms);
+}
+
+TEST_CASE_FIXTURE(OwnersAway, "but for owners that are only slow to write it: else each node would ask the registry") {
+    service.set_mirror(&mirror);
+    CHECK(get_layer() == 200);
+    CHECK(took >= 5s);
+}
+
+TEST_CASE_FIXTURE(OwnersAway, "a plain name that was the registry's a moment ago stays so for its next layers") {
+    // Of eight fan-outs without a manifest that lost a quarter of their nodes, two ended with 503.
+    service.set_mirror(&mirror);
+    const auto get_next = [&] {
+        return status_of(registry::GetBlob{name, digest_of(HashAlg::sha256, as_bytes("next")), false, {}, {}});
+    };
+    REQUIRE(get_layer() == 200);
+    const int asked = origin.asked;
+    answering[kOurs] = 1;
+    SUBCASE("the registry has it") { CHECK(get_next() == 200); }
+    SUBCASE("that it has not is no 404: the two may know of a push") {
+        origin.says = fail(Errc::not_found, "no such blob");
+        CHECK(get_next() == 503);
+        CHECK(origin.asked > asked);
+    }
+    SUBCASE("not once an owner has told of a push") {
+        add_image(kOurs);
+        REQUIRE(get_layer() == 200);
+        rows.clear();  // another one answers in its place, and has missed that
+        CHECK(get_next() == 503);
+        CHECK(origin.asked == asked);
+    }
+    SUBCASE("nor when no owner answers") {
+        answering[kOurs] = 0;
+        CHECK(get_next() == 503);
+        CHECK(origin.asked == asked);
+    }
 }
