@@ -52,15 +52,6 @@ OnAnswer with_patience(OnAnswer answer, const Core& core, Duration patience) {
     };
 }
 
-OnAnswer never_missing(OnAnswer answer) {
-    return [answer = std::move(answer)](ServiceAnswer said) {
-        const auto* const whole = std::get_if<r::Answer>(&said.what);
-        if (whole == nullptr || whole->head.status != 404) return answer(std::move(said));
-        const char* const why = "upstream lacks it, and too few owners say whether it was pushed here; try again";
-        say(answer, cannot_send({Errc::unavailable, 0, why}));
-    };
-}
-
 /// The page that is asked for is one that the mirrored registry named; a digest is a mark of this mesh's own list.
 bool goes_on_there(const r::Referrers& ask) { return !ask.last.empty() && !Digest::parse(ask.last); }
 
@@ -112,8 +103,8 @@ void Service::resolve(const Name& name, Sight sight, Core::Wait wait, OnResolved
                         const Result<std::vector<repo::Row>>& rows, bool) {
                         if (!rows) return then(std::unexpected<Error>(rows.error()));
                         if (mirror_ == nullptr && rows->empty()) return then(fail(Errc::unavailable, kStops));
-                        rows->empty() ? mirrored_names_.on_never_pushed(core_.now(), theirs)
-                                      : mirrored_names_.on_pushed(theirs);
+                        rows->empty() ? mirrored_names_.on_never_pushed(core_.now(), ours)
+                                      : mirrored_names_.on_pushed(ours);
                         then(rows->empty() ? Resolved{theirs, true} : Resolved{ours, false});
                     });
 }
@@ -129,13 +120,13 @@ void Service::resolve_for_digest(const Name& name, const std::string& key, Sight
         if (named) return then(is_ours ? Resolved{name.repository, false} : Resolved{*theirs, true});
         if (!ours) return then(std::unexpected<Error>(ours.error()));
         if (!ours->empty()) {
-            mirrored_names_.on_pushed(*theirs);
+            mirrored_names_.on_pushed(name.repository);
             return then(Resolved{name.repository, false});
         }
         if (mirror_ == nullptr) return then(fail(Errc::unavailable, kStops));
-        if (!unsure) mirrored_names_.on_never_pushed(core_.now(), *theirs);
+        if (!unsure) mirrored_names_.on_never_pushed(core_.now(), name.repository);
         if (!unsure || (blob && given_.size_of(core_.now(), *theirs, *blob))) return then(Resolved{*theirs, true});
-        if (blob && mirrored_names_.contains(core_.now(), *theirs)) return then(Resolved{*theirs, true, true});
+        if (blob && mirrored_names_.contains(core_.now(), name.repository)) return then(Resolved{*theirs, true, true});
         core_.read_rows(*theirs, repo::Query::one(key).or_of_one().in_a_hurry(), [=, this](const Rows& mirrored, bool) {
             if (mirror_ == nullptr) return then(fail(Errc::unavailable, kStops));
             mirrored && !mirrored->empty() ? then(Resolved{*theirs, true}) : resolve(name, sight, wait, then);
@@ -163,6 +154,18 @@ void Service::look_up(r::GetManifest ask, Sight sight, OnAnswer answer) {
     resolve(asked, sight, Core::Wait::briefly, std::move(get));
 }
 
+OnAnswer Service::or_as_pushed(const r::GetBlob& ask, Sight sight, OnAnswer answer) {
+    return [=, this, answer = std::move(answer)](ServiceAnswer said) {
+        const auto* const whole = std::get_if<r::Answer>(&said.what);
+        if (whole == nullptr || whole->head.status != 404) return answer(std::move(said));
+        if (mirror_ == nullptr) return say(answer, stopping());
+        resolve(ask.name, sight, Core::Wait::behind_chunks, [=, this, missing = *whole](const Result<Resolved>& name) {
+            if (!name) return say(answer, refusal(name.error(), r::ErrorCode::blob_unknown));
+            name->mirrored ? say(answer, missing) : get_blob(ask, answer);
+        });
+    };
+}
+
 void Service::look_up(r::GetBlob ask, Sight sight, OnAnswer answer) {
     // Who pushes asks so which blobs it may leave out, and these must be in the repository here.
     if (ask.head && sight.pushes && ask.name.registry.empty() && ask.name.ns.empty()) {
@@ -171,10 +174,10 @@ void Service::look_up(r::GetBlob ask, Sight sight, OnAnswer answer) {
     if (!ask.name.ns.empty()) answer = with_field(std::move(answer), "OCI-Namespace", ask.name.ns);
     const Name asked = ask.name;
     const std::string key = repo::blob_key(ask.digest);
-    OnResolved get = [this, ask = std::move(ask), answer = std::move(answer)](Result<Resolved> name) mutable {
+    OnResolved get = [this, sight, ask = std::move(ask), answer = std::move(answer)](Result<Resolved> name) mutable {
         if (!name) return say(answer, refusal(name.error(), r::ErrorCode::blob_unknown));
+        if (name->unsure) answer = or_as_pushed(ask, sight, std::move(answer));
         ask.name = {{}, std::move(name->repository), {}};
-        if (name->unsure) answer = never_missing(std::move(answer));
         answer = then_read_ahead(ask, name->mirrored, std::move(answer));
         if (!name->mirrored) return get_blob(std::move(ask), std::move(answer));
         if (mirror_ == nullptr) return say(answer, stopping());

@@ -10,15 +10,15 @@
 
 namespace fastreg::node {
 
-/// `theirs`: the repository of the mirrored rows that the name stands for.
+/// `name`: as it would be pushed to. "app" and "library/app" are two, though they mean the same at Docker Hub.
 class MirroredNames {
   public:
     static constexpr Duration kCountsFor = 30min;  // one layer may take that long
 
-    void on_never_pushed(Instant now, const std::string& theirs) { heard_.put(theirs, now); }
-    void on_pushed(const std::string& theirs) { heard_.erase(theirs); }
-    [[nodiscard]] bool contains(Instant now, const std::string& theirs) {
-        const Instant* const heard = heard_.find(theirs);
+    void on_never_pushed(Instant now, const std::string& name) { heard_.put(name, now); }
+    void on_pushed(const std::string& name) { heard_.erase(name); }
+    [[nodiscard]] bool contains(Instant now, const std::string& name) {
+        const Instant* const heard = heard_.find(name);
         return heard != nullptr && now < *heard + kCountsFor;
     }
 

@@ -233,6 +233,8 @@ class Service {
     /// The same for what is named by its digest, and so is the same wherever it comes from. One owner's word will do
     /// where the mirrored name has that row, `key`, already (docs/decisions/0087); for a blob also by mirrored_names.h.
     void resolve_for_digest(const Name& name, const std::string& key, Sight sight, Core::Wait wait, OnResolved then);
+    /// For a name that is Resolved::unsure: before a 404 of upstream is passed on, two owners have to be heard.
+    [[nodiscard]] OnAnswer or_as_pushed(const registry::GetBlob& ask, Sight sight, OnAnswer answer);
     /// The repository of the rows that a plain name would mean at the default upstream; nothing for other names.
     [[nodiscard]] std::optional<std::string> at_default_upstream(const Name& name, Sight sight) const;
     void look_up(registry::GetManifest ask, Sight sight, OnAnswer answer);

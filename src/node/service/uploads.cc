@@ -70,6 +70,7 @@ void Service::mount_unnamed(r::StartUpload ask, const Asker& asker, OnAnswer ans
 
 void Service::mount(const r::StartUpload& ask, const repo::BlobLinkValue& link, const Asker& asker,
                     const OnAnswer& answer) {
+    mirrored_names_.on_pushed(ask.name.repository);
     core_.write_rows(ask.name.repository, {{repo::blob_key(*ask.mount), link.encode()}},
                      [this, ask, asker, answer](Status written) {
                          if (!written) return say(answer, refusal(written.error(), r::ErrorCode::blob_unknown));
@@ -259,6 +260,7 @@ void Service::finish_push(const Name& name, const Digest& digest, std::uint64_t 
                           OnAnswer answer) {
     core_.on_pushed(digest, size, asker.client);
     pushed_to_.put(digest, name.repository);
+    mirrored_names_.on_pushed(name.repository);
     const repo::BlobLinkValue link{size, repo::BlobLinkValue::Origin::pushed, {}};
     core_.write_rows(name.repository, {{repo::blob_key(digest), link.encode()}},
                      [this, name, digest, size, asker, answer = std::move(answer)](Status written) {

@@ -169,7 +169,19 @@ TEST_CASE_FIXTURE(OwnersAway, "a layer that no manifest has named does not wait 
     CHECK(took < 500ms);
 }
 
-TEST_CASE_FIXTURE(OwnersAway, "but for owners that are only slow to write it: else each node would ask the registry") {
+TEST_CASE_FIXTURE(OwnersAway, "where it is this node's jam that hides them, the registry is asked again") {
+    service.set_mirror(&mirror);
+    answering[kTheirs] = 1;
+    origin.says = fail(Errc::network, "cannot connect");
+    hear_suspicion(core);
+    before_frames = [&] {
+        if (origin.asked > 0) origin.says = std::uint64_t{7};
+    };
+    CHECK(get_layer() == 200);
+    CHECK(origin.asked == 2);
+}
+
+TEST_CASE_FIXTURE(OwnersAway, "owners that are just slow to write are waited for, or all would ask the registry") {
     service.set_mirror(&mirror);
     CHECK(get_layer() == 200);
     CHECK(took >= 5s);
@@ -178,9 +190,8 @@ TEST_CASE_FIXTURE(OwnersAway, "but for owners that are only slow to write it: el
 TEST_CASE_FIXTURE(OwnersAway, "a plain name that was the registry's a moment ago stays so for its next layers") {
     // Of eight fan-outs without a manifest that lost a quarter of their nodes, two ended with 503.
     service.set_mirror(&mirror);
-    const auto get_next = [&] {
-        return status_of(registry::GetBlob{name, digest_of(HashAlg::sha256, as_bytes("next")), false, {}, {}});
-    };
+    const Digest next = digest_of(HashAlg::sha256, as_bytes("next"));
+    const auto get_next = [&] { return status_of(registry::GetBlob{name, next, false, {}, {}}); };
     REQUIRE(get_layer() == 200);
     const int asked = origin.asked;
     answering[kOurs] = 1;
@@ -189,6 +200,27 @@ TEST_CASE_FIXTURE(OwnersAway, "a plain name that was the registry's a moment ago
         origin.says = fail(Errc::not_found, "no such blob");
         CHECK(get_next() == 503);
         CHECK(origin.asked > asked);
+    }
+    SUBCASE("but it is when they were only late, and know of none; and what they know of is given") {
+        origin.says = fail(Errc::not_found, "no such blob");
+        bool was_pushed = false;
+        SUBCASE("no push") {}
+        SUBCASE("a push") { was_pushed = true; }
+        before_frames = [&] {
+            if (origin.asked == asked || answering.erase(kOurs) == 0 || !was_pushed) return;
+            add(kOurs, repo::blob_key(next), repo::BlobLinkValue{.size = 5, .scope = {}}.encode());
+        };
+        CHECK(get_next() == (was_pushed ? 200 : 404));
+        CHECK(origin.asked > asked);
+    }
+    SUBCASE("not for another name that means the same at the registry") {
+        Mirror hub(core, {{.registry = "docker.io", .origin = &origin, .is_hub = true}}, {.first_is_default = true});
+        service.set_mirror(&hub);
+        REQUIRE(status_of(registry::GetBlob{{{}, "library/app", {}}, layer, false, {}, {}}) == 200);
+        const int before = origin.asked;
+        answering["app"] = 1;
+        CHECK(status_of(registry::GetBlob{{{}, "app", {}}, next, false, {}, {}}) == 503);
+        CHECK(origin.asked == before);
     }
     SUBCASE("not once an owner has told of a push") {
         add_image(kOurs);
