@@ -96,10 +96,11 @@ Instant Seeder::lapses(const Seed& seed, const OpenOffer& offer) const {
 }
 
 std::size_t Seeder::offers_that_wait(Instant now, const Seed& seed) const {
-    // While the blob comes from a registry, requests and acknowledgements queue behind those bytes.
-    const std::size_t least = context_.options.offers_open * (seed.here.full() ? context_.lead.times(now) : 2) +
-                              (class_of(seed).blobs.size() > 1 ? kForSeveralBlobs : 0);
-    return pace_of(seed).places(least);
+    // While the blob comes from a registry, requests and acknowledgements queue behind those bytes. Several blobs have
+    // their two more for that, too: with ten, offers wait until they count as slow, and are made twice (0092).
+    const bool several = class_of(seed).blobs.size() > 1;
+    const std::size_t times = seed.here.full() ? context_.lead.times(now) : several ? 1 : 2;
+    return pace_of(seed).places(context_.options.offers_open * times + (several ? kForSeveralBlobs : 0));
 }
 
 std::size_t Seeder::open_offers(const Seed& seed) const {

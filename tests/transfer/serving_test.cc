@@ -174,6 +174,30 @@ TEST_CASE("a fetcher's neighbours take their turns at its offers also while it w
     for (unsigned n = 1; n <= kNodes; ++n) CHECK(offered[node(n)] == 2);
 }
 
+TEST_CASE("a fetcher of one layer has eight offers open, and of several layers six") {
+    // With ten they waited for slots until they counted as slow: it sent a fifth of the chunks twice.
+    Fetcher rig(false, 10);
+    std::size_t offers = 0;
+    const auto come = [&](ChunkIndex first, ChunkIndex end) {
+        for (ChunkIndex chunk = first; chunk < end; ++chunk) {
+            rig.comes(chunk);
+            offers += rig.sent<wire::Offer>().size();
+        }
+    };
+    come(0, 1);
+    SUBCASE("one") {
+        come(1, 20);
+        CHECK(offers == 8);
+    }
+    SUBCASE("two") {
+        rig.digest.value[1] ^= std::byte{1};
+        rig.start(false);
+        for (unsigned n = 1; n <= 10; ++n) rig.interest(n);
+        come(0, 20);
+        CHECK(offers == 6);
+    }
+}
+
 TEST_CASE("nodes whose download has ended keep no place at a fetcher") {
     // After a preheat was stopped, the next nodes were turned away, and fetched the blob a second time.
     CoreRig leaver(64);
