@@ -85,8 +85,8 @@ struct Query {
         query.one_will_do = true;
         return query;
     }
-    /// As or_of_one(), but also when that one lacks the key, and always with GetDone::more: for who has another way to
-    /// find out (docs/decisions/0093).
+    /// As or_of_one(), but also when that one lacks the key: for who has another way to find out (docs/decisions/0093).
+    /// GetDone::more says that the answer is the word of one.
     [[nodiscard]] Query or_whatever_one_has(this Query query) {
         query.one_will_do = query.lack_will_do = true;
         return query;

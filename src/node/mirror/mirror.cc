@@ -430,7 +430,7 @@ void Mirror::write_unless_away(const std::string& repository, const repo::Change
     core_.write_rows(repository, {change}, [end](const Status&) { end(); });
     core_.later(kOwnersLate + core_.time_in_line(), [=, this] {
         if (!*open) return;
-        // Owners that answer a read have slow disks: who went on now would find no row, and ask the registry itself.
+        // If they answer a read they are only slow to write. Who went on then would find no row, and ask the registry.
         const auto row = repo::Query::one(change.key).or_whatever_one_has().in_a_hurry();
         core_.read_rows(repository, row, [end](const Result<std::vector<repo::Row>>& rows, bool of_one) {
             if (rows && of_one) end();
